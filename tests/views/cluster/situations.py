@@ -23,8 +23,10 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.units import SECOND, Duration
+from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 
 
@@ -173,6 +175,17 @@ def render(context: RenderContext, size: tuple[int, int], layers=ALL_LAYERS) -> 
     """Return the picture as it looks without color."""
     canvas = draw_scene(build_scene(context, layers), *size, flat=True)
     return "\n".join(canvas.get_text(y).rstrip() for y in range(canvas.height)).strip("\n") + "\n"
+
+
+def find_named_nodes(scene: ClusterScene, canvas: Canvas) -> set[int]:
+    """Return the IDs of the nodes whose name is visible in their own area of a picture."""
+    nodeids = set()
+    for spot in canvas.hotspots:
+        if spot.nodeid and spot.event_id < 0:
+            rows = (canvas.get_text(y)[spot.region.x : spot.region.right] for y in spot.region.line_range)
+            if re.search(rf"\b{scene.nodes[spot.nodeid].short_name}\b", " ".join(rows)):
+                nodeids.add(spot.nodeid)
+    return nodeids
 
 
 @cache

@@ -4,9 +4,11 @@ import re
 from itertools import product
 
 import pytest
+from rich.cells import cell_len
 
 from tests.tui.snapshots import TextSnapshot
-from tests.views.cluster.situations import SITUATIONS, at, render, simulate
+from tests.views.cluster import situations
+from tests.views.cluster.situations import at, render, simulate
 from totemviz.events import events as ev
 from totemviz.examples.recordings import find_recording
 from totemviz.jobs import run_job
@@ -21,6 +23,7 @@ from totemviz.tui.pages.details.packet_page import PacketPage, dissect_packet, f
 from totemviz.views.cluster.inspector.picture import Inspector, place_inspector
 from totemviz.views.cluster.rack.layout import lay_out_rack
 from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
 
 RING = PICTURE_LAYERS[Picture.RING]
@@ -147,17 +150,26 @@ def test_a_step_without_a_packet_shows_no_fields():
 @pytest.mark.parametrize("situation", ["write", "hung-disk", "lost-write"])
 @pytest.mark.parametrize("size", [(80, 19), (100, 25), (120, 33), (160, 43)])
 def test_the_rack_keeps_its_boxes(situation, size):
-    scene = build_scene(get_context(Stepper(SITUATIONS[situation](), RACK)), RACK)
+    scene = build_scene(get_context(Stepper(situations.get_context(situation).session, RACK)), RACK)
     picture, _ = place_inspector(scene, *size)
     assert lay_out_rack(scene, picture.width, picture.height).omitted == lay_out_rack(scene, *size).omitted
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("situation", ["idle", "join", "recovery", "five-split", "retransmit"])
-def test_any_size_can_be_drawn(situation):
-    context = get_context(Stepper(SITUATIONS[situation]()))
-    for layers, *size in product((RING, RACK), (1, 12, 45, 72, 116, 200), (1, 6, 13, 20, 58)):
-        render(context, size, layers)
+def test_picture_fits_any_size_and_shows_the_nodes_and_the_packet_if_it_has_room(situation):
+    context = get_context(Stepper(situations.get_context(situation).session))
+    for layers in RING, RACK:
+        scene = build_scene(context, layers)
+        heading = Inspector(scene, 64, 33).draw().get_text(0).split()[:2]  # Such as "◆ token"
+        for width, height in product((1, 12, 45, 72, 116, 200), (1, 6, 13, 20, 58)):
+            canvas = draw_scene(scene, width, height, flat=True)
+            lines = [canvas.get_text(y) for y in range(canvas.height)]
+            assert list(map(cell_len, lines)) == [width] * height
+            if width >= 116 and height >= 20:
+                assert situations.find_named_nodes(scene, canvas) == scene.nodes.keys(), (width, height)
+                _, region = place_inspector(scene, width, height)
+                assert lines[region.y][region.x :].split()[:2] == heading != [], (width, height)
 
 
 @pytest.mark.slow

@@ -68,6 +68,9 @@ class Checker:
 
     def check(self) -> None:
         self.check_independence_of_the_future()
+        self.check_values()
+
+    def check_values(self) -> None:
         _, visit, packet = self.subject
         if visit is not None:
             self.check_visit(visit)
@@ -251,10 +254,9 @@ def check_statuses(simulation: Simulation, seen: Counter) -> None:
                 seen[status] += 1
 
 
-def check_statuses_during(nodes: int, faults: list[tuple[str, int, int]], seed: int) -> Counter:
-    """Run a simulation twice, the second time with a check shortly after each ring's first messages."""
+def check_statuses_during(first_run: Simulation, nodes: int, faults: list[tuple[str, int, int]], seed: int) -> Counter:
+    """Repeat a run, with a check shortly after each ring's first messages."""
     times_ns: dict[object, list[int]] = {}
-    first_run = run(nodes, faults, seed)
     for event in first_run.timeline[first_run.timeline.position_at(at(3)) :]:
         if isinstance(event.body, ev.DatagramSent) and event.body.kind == "mcast":
             times_ns.setdefault(wire.decode(event.body.data).ring_id, []).append(event.time_ns)
@@ -277,7 +279,7 @@ RECOVERY = [("lost message", 1, 0), ("message", 2, 100), ("power cut", 2, 500)]
 
 
 @pytest.mark.slow
-@settings(max_examples=100 if IS_NIGHTLY else 8, deadline=None)
+@settings(max_examples=100 if IS_NIGHTLY else 1, deadline=None)
 @given(
     nodes=st.integers(2, 5),
     faults=st.lists(
@@ -292,30 +294,37 @@ RECOVERY = [("lost message", 1, 0), ("message", 2, 100), ("power cut", 2, 500)]
 def test_random_runs(nodes, faults, seed):
     session = run(nodes, faults, seed)
     check_positions(session, session.timeline.position_at(at(2.9)), seed, count=24)
-    check_statuses_during(nodes, faults, seed)
+    check_statuses_during(session, nodes, faults, seed)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["power cut", "isolation"])
 def test_statuses_when_the_sender_fails(fault):
-    seen = check_statuses_during(3, [*RECOVERY[:2], (fault, 2, 500)], seed=7)
+    faults = [*RECOVERY[:2], (fault, 2, 500)]
+    seen = check_statuses_during(run(3, faults, seed=7), 3, faults, seed=7)
     assert seen.keys() >= {"missing", "on its way", "has it", "delivered"}
 
 
 @pytest.mark.slow
-def test_the_checks_reach_every_kind_of_value():
+def test_the_checks_reach_every_kind_of_value(exhaustive):
     seen: Counter = Counter()
     for faults in RECOVERY, RECOVERY[:2]:
         session = run(3, faults, seed=7)
+        positions = set()
         for event in session.timeline[session.timeline.position_at(at(3)) :]:
             body = event.body
             is_eventful = isinstance(body, totem.StateEntered) or (
                 isinstance(body, totem.RetransmitChecked) and body.handled_seqs
             )
             is_early_in_ring = isinstance(body, totem.TokenReceived) and body.token_seq < 4
-            for position in range(event.id, event.id + 12) if is_eventful or is_early_in_ring else ():
-                session.seek(position, session.timeline[position].time_ns)
-                Checker(session, 0, seen).check()
+            if is_eventful or is_early_in_ring:
+                positions.update(range(event.id, event.id + 12))
+        for position in sorted(positions):
+            session.seek(position, session.timeline[position].time_ns)
+            checker = Checker(session, 0, seen)
+            checker.check_values()
+            if exhaustive or position % 13 == 0:  # This check replays the timeline from its start.
+                checker.check_independence_of_the_future()
     expected = {"mcast", "recovered", "memb_join", "memb_commit_token", *(f"changed {name}" for name in STAGES)}
     assert expected - set(+seen) == set()
 

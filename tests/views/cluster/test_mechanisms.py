@@ -7,16 +7,19 @@ from itertools import product
 
 import pytest
 from msgspec.structs import replace
+from rich.cells import cell_len
 
+from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views import mechanism_runs
 from tests.views.cluster.mechanism_situations import SITUATIONS, go_to
 from tests.views.cluster.rack_reader import DrawnRack
-from tests.views.cluster.situations import render
+from tests.views.cluster.situations import find_named_nodes, render
 from totemviz.model.state.queries.kept_copies import CopyStatus, get_copy_status
-from totemviz.model.steps.layers import resolve_layers
+from totemviz.model.steps.layers import Layer, resolve_layers
 from totemviz.views.cluster.panels import order_log
 from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
 
 SITUATION_NAMES = [
@@ -32,11 +35,15 @@ def get_context(situation: str) -> RenderContext:
     return RenderContext(session, session.cursor.state.time_ns)
 
 
-def draw(situation: str, size: tuple[int, int]) -> str:
-    """Draw the picture of a lesson, which has the inspector if it shows the membership."""
+def get_lesson_view(situation: str) -> tuple[RenderContext, frozenset[Layer]]:
+    """Return the context and the layers of a lesson, which has the inspector if it shows the membership."""
     name = "copies" if "copy" in situation else "membership"
-    context = replace(get_context(situation), shows_inspector=name == "membership")
-    return render(context, size, resolve_layers([name]))
+    return replace(get_context(situation), shows_inspector=name == "membership"), resolve_layers([name])
+
+
+def draw(situation: str, size: tuple[int, int]) -> str:
+    context, layers = get_lesson_view(situation)
+    return render(context, size, layers)
 
 
 @pytest.mark.slow
@@ -86,13 +93,22 @@ def test_the_sets_show_why_the_nodes_cannot_leave_gather():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("situation", SITUATIONS)
-def test_any_size_can_be_drawn(situation):
-    for size in product((1, 12, 30, 45, 64, 80, 101, 200), (1, 6, 13, 20, 58)):
-        draw(situation, size)
+def test_picture_fits_any_size_and_names_every_node_if_it_has_room(situation):
+    scene = build_scene(*get_lesson_view(situation))
+    for width, height in product((1, 12, 30, 45, 64, 80, 101, 200), (1, 6, 13, 20, 58)):
+        canvas = draw_scene(scene, width, height, flat=True)
+        assert [cell_len(canvas.get_text(y)) for y in range(canvas.height)] == [width] * height
+        if width >= 80 and height >= 12 + len(scene.nodes):  # A smaller rack can omit nodes.
+            assert find_named_nodes(scene, canvas) == scene.nodes.keys(), (width, height)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("situation", ["copy-kept", "recovery-resends", "catch-up", "recorded-recovery"])
+@pytest.mark.parametrize(
+    "situation",
+    mark_all_but(
+        ["recovery-resends"], ["copy-kept", "recovery-resends", "catch-up", "recorded-recovery"], pytest.mark.nightly
+    ),
+)
 def test_a_reused_order_log_equals_a_fresh_one(situation):
     session = SITUATIONS[situation]()
     positions = range(session.cursor.position - 60, session.cursor.position + 120)

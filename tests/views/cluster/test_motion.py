@@ -3,12 +3,11 @@
 import re
 from collections import Counter
 from collections.abc import Iterator
-from itertools import groupby
+from itertools import groupby, takewhile
 
 import pytest
 
 from tests.interop.qdevice_recorder import build_conf
-from tests.tiers import mark_all_but
 from tests.views.cluster.motion_audit import (
     Press,
     audit,
@@ -65,6 +64,9 @@ RUNS = {
     "write between two rings": (Picture.RACK, 5, [do.CutLinks(nodes=(2, 4)), 6, WRITE], WITHOUT_CACHE),
 }
 """The picture, the number of nodes, the actions and numbers of presses, and the legs that must be seen."""
+QUICK_RUNS = "lost message", "lost write"
+SAMPLED_RUNS = "lost token", "write and power cut", "write and stall", "write behind a gap"
+"""The other runs that CI checks. The nightly tier checks the rest."""
 
 
 def start(picture: Picture, node_count: int, script: list[object], **options: object) -> Stepper:
@@ -88,7 +90,17 @@ def read_row(frame: Canvas, y: int, columns: range) -> str:
     return "".join(frame.get_character(x, y) for x in columns)
 
 
-@pytest.mark.parametrize("name", mark_all_but(["lost message", "lost write"], RUNS, pytest.mark.slow))
+@pytest.mark.parametrize(
+    "name",
+    [
+        *QUICK_RUNS,
+        *(
+            pytest.param(name, marks=pytest.mark.slow if name in SAMPLED_RUNS else pytest.mark.nightly)
+            for name in RUNS
+            if name not in QUICK_RUNS
+        ),
+    ],
+)
 def test_every_move_is_in_the_event_log(name: str) -> None:
     picture, node_count, script, expected = RUNS[name]
     legs = set()
@@ -101,7 +113,8 @@ def test_every_move_is_in_the_event_log(name: str) -> None:
 @pytest.mark.slow
 def test_joins_and_the_commit_token_move() -> None:
     presses = iter_presses(start(Picture.RING, 3, [do.CutPower(node=3)]), [SIZE])
-    sprites = [move.sprite for press in presses for move in press.transition.moves]
+    before_failover = takewhile(lambda press: press.scene.now_ns < at(20), presses)
+    sprites = [move.sprite for press in before_failover for move in press.transition.moves]
     legs = [sprite.leg for sprite in sprites if sprite.tone is Tone.MEMBERSHIP]
     assert set(legs) == NETWORK
     assert legs[-3:] == [Leg.FLIGHT, Leg.TOKEN, Leg.TOKEN], "the commit token makes two laps after the last join"
@@ -309,15 +322,17 @@ def test_copy_behind_a_gap_stays_visible_until_pmxcfs_applies_it() -> None:
     [
         ([LOSS, WRITE], False, False),
         ([LOSS, WRITE], True, True),
-        ([do.SetExpectedVotes(node=1, votes=5), 3, WRITE], False, True),
-        ([do.CutPower(node=4), 6, WRITE], False, True),
+        pytest.param([do.SetExpectedVotes(node=1, votes=5), 3, WRITE], False, True, marks=pytest.mark.nightly),
+        pytest.param([do.CutPower(node=4), 6, WRITE], False, True, marks=pytest.mark.nightly),
     ],
 )
 def test_votes_stay_as_they_are_during_a_write(script: list[object], has_qdevice: bool, has_votes: bool) -> None:
     options = {"conf": build_conf(4, "ffsplit")} if has_qdevice else {}
-    for size in (80, 19), SIZE:
-        presses = iter_presses(start(Picture.RACK, 4, script, **options), [size], limit=18)
-        first, *others = (read_votes(press.after.canvas) for press in presses)
+    sizes = [(80, 19), SIZE]
+    presses = iter_presses(start(Picture.RACK, 4, script, **options), sizes, limit=18)
+    readings = [read_votes(press.after.canvas) for press in presses]
+    for index in range(len(sizes)):
+        first, *others = readings[index :: len(sizes)]
         assert bool(first) == has_votes
         assert all(votes == first for votes in others)
 

@@ -75,10 +75,12 @@ def test_picture(situation, size, show, snapshot):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("situation", SITUATIONS)
-def test_any_size_and_layer_can_be_drawn_and_explained(situation):
-    for name in *Picture, *SHOW_NAMES[len(situation) % 3 :: 3]:
+def test_any_size_and_layer_can_be_drawn_and_explained(situation, exhaustive):
+    """In CI, the layers take turns at the sizes. The nightly tier draws each layer at every size."""
+    sizes = list(product((0, 9, 30, 61, 130), (0, 3, 11, 40)))
+    for turn, name in enumerate([*Picture, *SHOW_NAMES[len(situation) % 3 :: 3]], len(situation)):
         scene = build_scene(get_context(situation), resolve_layers([name]))
-        for width, height in product((0, 9, 30, 61, 130), (0, 3, 11, 40)):
+        for width, height in sizes if exhaustive else sizes[turn % 7 :: 7]:
             canvas = draw_scene(scene, width, height, selected=1, flat=width == 61)
             assert all(cell_len(canvas.get_text(y)) == width for y in range(height))
             assert {hotspot.term for hotspot in canvas.hotspots} - {""} <= GLOSSARY.keys()
@@ -95,7 +97,17 @@ def test_nothing_is_red_in_a_healthy_cluster(situation):
     assert [label.kind for label in labels if label.tone is Tone.PROBLEM] == []
 
 
-@pytest.mark.parametrize("count", [2, 3, *(pytest.param(count, marks=pytest.mark.slow) for count in range(4, 9))])
+@pytest.mark.parametrize(
+    "count",
+    [
+        2,
+        3,
+        *(
+            pytest.param(count, marks=pytest.mark.slow if count in (5, 8) else pytest.mark.nightly)
+            for count in range(4, 9)
+        ),
+    ],
+)
 def test_round_ring_shows_every_node_the_stages_and_each_copy_of_a_multicast(count):
     session = simulate(3, nodes=count)
     for sender in range(1, count + 1):
@@ -185,18 +197,18 @@ def test_red_chain_leads_from_the_watchdog_to_the_hung_disk_and_the_other_nodes_
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [PHONE, SMALL, LARGE])
-def test_rack_shows_the_log_of_a_hung_disk_on_zfs_filling_up(size: tuple[int, int]):
+def test_rack_shows_the_log_of_a_hung_disk_on_zfs_filling_up():
     actions = do.FillWal(at=at(3), node=3, percent=90), do.InjectDiskFault(at=at(4), node=3, fault="stuck")
     session = simulate(3.5, *actions, ha=True, filesystem=ev.FileSystem.ZFS)
-    percents = []
+    pictures = {PHONE: [], SMALL: [], LARGE: []}
     for _ in range(6):
-        picture = render(RenderContext(session, session.cursor_time_ns), size)
-        percents.append([int(percent) for percent in re.findall(r"log (\d+)%", picture)])
+        for size, series in pictures.items():
+            series.append(render(RenderContext(session, session.cursor_time_ns), size))
         session.advance(at(12))
-    [], [first], [second], *_, [last] = percents
-    assert 90 <= first < second < last == 100
-    assert "blocked" in picture
+    for size, series in pictures.items():
+        [], [first], [second], *_, [last] = (re.findall(r"log (\d+)%", picture) for picture in series)
+        assert 90 <= int(first) < int(second) < int(last) == 100, size
+        assert "blocked" in series[-1], size
 
 
 @pytest.mark.slow

@@ -8,7 +8,6 @@ from itertools import product
 
 import pytest
 
-from tests.tiers import mark_all_but
 from tests.views.cluster.motion_audit import Press, iter_presses, locate_nodes
 from tests.views.cluster.ring_reader import RING, read
 from tests.views.cluster.situations import at, simulate
@@ -43,6 +42,15 @@ RUNS = [
     *zip(FAULTS, [4, 5, 6, 7, 8, 4], ["sandbox"] * 6, strict=True),
     *zip(FAULTS, [8, 7, 5, 4, 6, 5], ["plain", "slots"] * 3, strict=True),
 ]
+QUICK_RUN = ("lost message", 3, "sandbox")
+SAMPLED_RUNS = [
+    ("lost message", 8, "plain"),
+    ("lost token", 5, "sandbox"),
+    ("isolation", 2, "slots"),
+    ("hung disk", 3, "sandbox"),
+    ("split", 6, "plain"),
+]
+"""The other runs that CI checks. The nightly tier checks the rest."""
 
 
 def list_wordings(scene: ClusterScene, node: NodeScene) -> dict[str, tuple[str, ...]]:
@@ -118,7 +126,18 @@ def check_panel(press: Press, seen: Counter) -> None:
         assert not any(spot.term.endswith(" stage") for spot in press.after.canvas.hotspots)
 
 
-@pytest.mark.parametrize("run", mark_all_but([("lost message", 3, "sandbox")], RUNS, pytest.mark.slow), ids=str)
+@pytest.mark.parametrize(
+    "run",
+    [
+        QUICK_RUN,
+        *(
+            pytest.param(run, marks=pytest.mark.slow if run in SAMPLED_RUNS else pytest.mark.nightly)
+            for run in RUNS
+            if run != QUICK_RUN
+        ),
+    ],
+    ids=str,
+)
 def test_every_label_has_one_place(run: tuple[str, int, str]) -> None:
     fault, count, show = run
     session = simulate(3, *FAULTS[fault](count), nodes=count, ha=count <= 5)

@@ -217,7 +217,19 @@ def test_the_laps_of_two_rings_are_not_counted_together():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "count"), [(2, 3), (2, 5), (3, 4), (3, 7), (3, 8), (5, 6), (5, 11), (8, 17)])
+@pytest.mark.parametrize(
+    ("nodes", "count"),
+    [
+        (2, 3),
+        (2, 5),
+        (3, 4),
+        (3, 7),
+        (3, 8),
+        pytest.param(5, 6, marks=pytest.mark.nightly),
+        (5, 11),
+        pytest.param(8, 17, marks=pytest.mark.nightly),
+    ],
+)
 def test_laps_are_folded_only_after_the_resend_that_restores_the_ring(nodes, count):
     session = simulate(9, do.DropToken(at=at(4.321), count=count), nodes=nodes)
     builder = RowBuilder(ClusterState())
@@ -269,7 +281,7 @@ def test_filter_hides_other_events():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [3, 5, 8])
+@pytest.mark.parametrize("nodes", mark_all_but([8], [3, 5, 8], pytest.mark.nightly))
 def test_no_label_covers_the_mark_of_a_lost_packet(nodes):
     drop = do.DropMessage(at=at(3), target=2)
     session = simulate(4, drop, mechanism_runs.write(3, 1, 10**20), nodes=nodes)
