@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from tests.paths import ROOT
+from tests.tiers import mark_all_but
 from totemviz.activities.event_patterns import EventMatcher, EventPattern
 from totemviz.sim.scenario import resolve_scenario
 from totemviz.sim.scenario_files import parse_scenario
@@ -51,6 +52,9 @@ class Claim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 CLAIMS = msgspec.toml.decode(Path(__file__).with_name("claims.toml").read_bytes(), type=dict[str, Claim])
 QUOTES = [quote for claim in CLAIMS.values() for quote in claim.quotes]
+SCENARIOS = {name: f"idle_writes = false\n{claim.scenario}" for name, claim in CLAIMS.items() if claim.scenario}
+SHORT_SCENARIOS = {name for name, text in SCENARIOS.items() if parse_scenario(text, name).stop_after <= 240 * SECOND}
+"""The scenarios that CI runs. The nightly tier runs all of them."""
 
 
 def _to_plain_text(markdown: str) -> str:
@@ -136,9 +140,9 @@ def test_upstream_functions_and_sections_exist() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name, claim in CLAIMS.items() if claim.scenario])
+@pytest.mark.parametrize("name", mark_all_but(SHORT_SCENARIOS, SCENARIOS, pytest.mark.nightly))
 def test_scenario_shows_what_is_claimed(name: str) -> None:
-    scenario, conf = resolve_scenario(parse_scenario(f"idle_writes = false\n{CLAIMS[name].scenario}", name), name)
+    scenario, conf = resolve_scenario(parse_scenario(SCENARIOS[name], name), name)
     world = World(scenario, conf)
     world.run_until(int(scenario.stop_after))
     failures = []

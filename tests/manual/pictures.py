@@ -45,6 +45,8 @@ from totemviz.views.drawing.transition import Still, Transition
 from totemviz.views.svg.renderer import Frame
 from totemviz.web.manual import NARROW_SUFFIX
 
+SUFFIXES = ".svg", NARROW_SUFFIX
+"""How the file names of a picture's desktop and phone versions end."""
 PHONE_SIZE = (46, 34)
 MOTION_S = 0.64
 """The duration of a transition. It is longer than in the app, because the reader doesn't know when a step begins."""
@@ -348,14 +350,18 @@ async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
         return recorder.render(picture.title, still_index=steps[picture.still_index])
 
 
-def render_files(name: str) -> dict[Path, str]:
-    """Return the SVG text of a picture's desktop and phone versions, by the path of their file."""
+def render_file(name: str, suffix: str) -> str:
+    """Return the SVG text of the version of a picture that has one of the `SUFFIXES`."""
     picture = PICTURES[name]
-    sizes = {".svg": picture.size, NARROW_SUFFIX: PHONE_SIZE}
     # The pictures must not depend on the terminal in which they are recorded.
     with patch.dict(os.environ, TERM="xterm-256color"):
         os.environ.pop("NO_COLOR", None)
-        return {IMAGES / f"{name}{end}": asyncio.run(render_picture(picture, size)) for end, size in sizes.items()}
+        return asyncio.run(render_picture(picture, PHONE_SIZE if suffix == NARROW_SUFFIX else picture.size))
+
+
+def render_files(name: str) -> dict[Path, str]:
+    """Return the SVG text of a picture's desktop and phone versions, by the path of their file."""
+    return {IMAGES / f"{name}{suffix}": render_file(name, suffix) for suffix in SUFFIXES}
 
 
 def main(names: list[str]) -> None:

@@ -8,6 +8,7 @@ from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_f
 from tests.manual.figures.drawing import WIDE
 from tests.manual.figures.story import VM_100, A, Story
 from tests.manual.reference import DOCS
+from tests.tiers import mark_all_but
 from totemviz.model.steps.layers import Picture
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.storage.serialize import restore_session
@@ -15,15 +16,20 @@ from totemviz.session.storage.share_strings import load_scenario_from_share_stri
 from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.web.figures import FIGURE, list_share_strings
 
+NIGHTLY_FIGURES = {"fencing", "hung-disk", "dial"}
+"""These simulate minutes of an HA cluster. Of such figures, CI draws only `failover`."""
+
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", FIGURES)
-def test_figure_is_current_and_its_links_open_its_steps(name: str) -> None:
+@pytest.mark.parametrize("name", mark_all_but(FIGURES.keys() - NIGHTLY_FIGURES, FIGURES, pytest.mark.nightly))
+def test_figure_is_current_and_its_links_open_its_steps(name: str, exhaustive: bool) -> None:
+    """Each link replays its simulation, so CI opens only the second one. The nightly tier opens all of them."""
     steps = record_steps(name)
     files = render_figure_files(name, steps)
     stale = [path.name for path, text in files.items() if path.read_text(encoding="utf-8") != text]
     assert stale == [], f"run: python -m tests.manual.pictures {name}"
-    for step, link in zip(steps, list_share_strings(IMAGES / f"{name}.svg"), strict=True):
+    links = list(zip(steps, list_share_strings(IMAGES / f"{name}.svg"), strict=True))
+    for step, link in links if exhaustive else [links[1]]:
         session = restore_session(*load_scenario_from_share_string(link))
         assert not session.restore_warning
         assert name != "four-stages" or choose_opening_picture(session) is Picture.RING

@@ -17,6 +17,7 @@ import totemviz
 from tests.commands import run_totemviz
 from tests.manual.reference import DOCS, PAGES, render_page
 from tests.paths import ROOT
+from tests.tiers import mark_all_but
 from totemviz.examples.demos import find_talk_path
 from totemviz.examples.recordings import find_recording
 from totemviz.fileio import storage_paths
@@ -26,6 +27,7 @@ DOCUMENTS = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / ".github/CONTRIBU
 FRONT_PAGES = [ROOT / "README.md", DOCS / "index.md", DOCS / "install.md"]
 """The pages on which every `totemviz` command in the running text is complete."""
 NEEDS_TERMINAL = "The interactive interface needs a terminal."
+LONG_COMMAND = re.compile("--runs|(dial |disk_load).*--headless")
 
 
 def list_anchors(path: Path) -> set[str]:
@@ -67,13 +69,10 @@ def list_help_examples() -> list[str]:
 
 
 def list_command_cases() -> list[object]:
-    """Return all commands for `test_example_command_runs`. Help examples with many simulations run only at night."""
-    commands = {*list_example_commands(), *list_inline_commands()}
-    long_examples = {each for each in list_help_examples() if re.search("--runs|dial .*--headless", each)} - commands
-    return [
-        pytest.param(command, marks=[pytest.mark.nightly] if command in long_examples else [])
-        for command in sorted({*commands, *list_help_examples()})
-    ]
+    """Return all commands for `test_example_command_runs`. Those with long or many simulations run only at night."""
+    commands = sorted({*list_example_commands(), *list_inline_commands(), *list_help_examples()})
+    short_commands = [command for command in commands if not LONG_COMMAND.search(command)]
+    return mark_all_but(short_commands, commands, pytest.mark.nightly)
 
 
 @pytest.mark.slow

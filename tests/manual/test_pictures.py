@@ -1,20 +1,26 @@
 """Tests that the pictures in the README and the manual show the current program."""
 
 import re
+from itertools import product
 
 import pytest
 
 from tests.manual.figures.catalog import FIGURES, IMAGES
-from tests.manual.pictures import PICTURES, README_PICTURES, render_files
+from tests.manual.pictures import PICTURES, README_PICTURES, SUFFIXES, render_file
 from tests.paths import ROOT
 from totemviz.web.manual import NARROW_SUFFIX
 
 STATE_DIAGRAM = "membership-states.svg"
 """The only picture that isn't a screen recording. `tests/protocols/totem/test_diagram.py` checks it."""
+SAMPLE = {
+    ".svg": {"overview", "inspector", "lesson", "recording", "timeline", "disks"},
+    NARROW_SUFFIX: {"stall", "write-path", "build", "what-if-token"},
+}
+"""The pictures that CI records again, by version. They include every screen. The nightly tier records all pictures."""
 
 
 def test_every_image_has_a_generator() -> None:
-    recorded = {f"{name}{suffix}" for name in (*PICTURES, *FIGURES) for suffix in (".svg", NARROW_SUFFIX)}
+    recorded = {f"{name}{suffix}" for name in (*PICTURES, *FIGURES) for suffix in SUFFIXES}
     assert {path.name for path in IMAGES.iterdir()} == {*recorded, STATE_DIAGRAM}
 
 
@@ -29,7 +35,13 @@ def test_images_are_small() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", PICTURES)
-def test_picture_is_current(name: str) -> None:
-    stale = [path.name for path, svg in render_files(name).items() if path.read_text(encoding="utf-8") != svg]
-    assert stale == [], f"run: python -m tests.manual.pictures {name}"
+@pytest.mark.parametrize(
+    ("name", "suffix"),
+    [
+        pytest.param(name, suffix, marks=[] if name in SAMPLE[suffix] else [pytest.mark.nightly])
+        for name, suffix in product(PICTURES, SUFFIXES)
+    ],
+)
+def test_picture_is_current(name: str, suffix: str) -> None:
+    is_current = (IMAGES / f"{name}{suffix}").read_text(encoding="utf-8") == render_file(name, suffix)
+    assert is_current, f"run: python -m tests.manual.pictures {name}"

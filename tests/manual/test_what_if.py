@@ -14,10 +14,12 @@ from markdown_it import MarkdownIt
 from tests.commands import run_totemviz
 from tests.manual.reference import DOCS
 from tests.paths import TESTS
+from tests.tiers import mark_all_but
 
 TEXT = (DOCS / "guides/what-if.md").read_text(encoding="utf-8")
 BLOCKS = [block for block in MarkdownIt().parse(TEXT) if block.type == "fence"]
 OUTPUTS = {block.content.strip(): following.content for block, following in pairwise(BLOCKS) if block.info == "sh"}
+OPTIONS = sorted(set(re.findall(r"`(--[a-z]+ [^`]+)`", TEXT)))
 CONF = TESTS / "protocols/corosync/data/proxmox-5-nodes.conf"
 
 
@@ -27,7 +29,7 @@ def get_block(language: str) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", OUTPUTS)
+@pytest.mark.parametrize("command", mark_all_but(list(OUTPUTS)[::2], OUTPUTS, pytest.mark.nightly))
 def test_output_begins_as_shown(command: str) -> None:
     """An ellipsis in the guide stands for any text."""
     result = run_totemviz(*shlex.split(command)[1:])
@@ -36,7 +38,9 @@ def test_output_begins_as_shown(command: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", sorted(set(re.findall(r"`(--[a-z]+ [^`]+)`", TEXT))))
+@pytest.mark.parametrize(
+    "options", [pytest.param(each, marks=pytest.mark.nightly) if "--runs" in each else each for each in OPTIONS]
+)
 def test_options_in_the_text_are_valid(options: str) -> None:
     arguments = [CONF if word == "corosync.conf" else word for word in shlex.split(options)]
     command = ["run", "--for", "1ms"] if "--runs" in arguments else ["export", "--share"]
