@@ -14,7 +14,7 @@ STATE_DIAGRAM = "membership-states.svg"
 """The only picture that isn't a screen recording. `tests/protocols/totem/test_diagram.py` checks it."""
 SAMPLE = {
     ".svg": {"overview", "inspector", "lesson", "recording", "timeline", "disks"},
-    NARROW_SUFFIX: {"stall", "write-path", "build", "what-if-token"},
+    NARROW_SUFFIX: {"stall", "what-if-distance", "build", "what-if-token"},
 }
 """The pictures that CI records again, by version. They include every screen. The nightly tier records all pictures."""
 

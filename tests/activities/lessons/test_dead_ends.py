@@ -22,7 +22,7 @@ from totemviz.units import SECOND, SignedDuration
 SEEDS = range(8 if IS_NIGHTLY else 1)
 MAX_MOVES_BEFORE_FAULT = 3
 QUICK_LESSONS = {"lost-packet", "quorum"}
-SAMPLED_LESSONS = {"token", "write-path", "dead-node", "two-nodes", "change-conf", "recovery", "catching-up"}
+SAMPLED_LESSONS = {"token", "write-path", "dead-node", "change-conf", "recovery", "catching-up"}
 """The other lessons that get a random fault in CI. The rest get theirs in the nightly tier."""
 
 

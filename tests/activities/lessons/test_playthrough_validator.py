@@ -29,7 +29,7 @@ from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
-SAMPLED_LESSONS = {"token", "lost-packet", "aru", "write-path", "real-recording", "recovery", "what-ok-means"}
+SAMPLED_LESSONS = {"token", "lost-packet", "aru", "write-path", "real-recording", "recovery"}
 """The lessons that CI validates, which plays them many times. `test_stops.py` plays every lesson once."""
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 

@@ -376,7 +376,7 @@ def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("filesystem", FileSystem)
+@pytest.mark.parametrize("filesystem", mark_all_but([FileSystem.ZFS], FileSystem, pytest.mark.nightly))
 def test_every_state_is_whole_from_a_phone_to_a_large_terminal(filesystem: FileSystem) -> None:
     run = StallRun(filesystem=filesystem)
     run.toggle_disk()
@@ -417,11 +417,11 @@ def test_ending_on_zfs_takes_less_than_a_minute_and_little_of_it_follows_the_exp
 @pytest.mark.parametrize(
     ("has_ha", "presses_s"),
     [
-        (True, [1, 30, 30.3, 98]),
+        (False, [1, 4, 30]),
         pytest.param(True, [8.2], marks=pytest.mark.nightly),
         pytest.param(True, [8.2, 84], marks=pytest.mark.nightly),
         pytest.param(False, [2], marks=pytest.mark.nightly),
-        pytest.param(False, [1, 4, 30], marks=pytest.mark.nightly),
+        pytest.param(True, [1, 30, 30.3, 98], marks=pytest.mark.nightly),
     ],
 )
 def test_scenario_for_stepping_repeats_a_live_run_on_zfs(has_ha: bool, presses_s: list[float]) -> None:

@@ -65,7 +65,7 @@ RUNS = {
 }
 """The picture, the number of nodes, the actions and numbers of presses, and the legs that must be seen."""
 QUICK_RUNS = "lost message", "lost write"
-SAMPLED_RUNS = "lost token", "write and power cut", "write and stall", "write behind a gap"
+SAMPLED_RUNS = "lost token", "write and stall", "write behind a gap"
 """The other runs that CI checks. The nightly tier checks the rest."""
 
 
