@@ -7,6 +7,7 @@ from pathlib import Path
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import InputSource, decode_text
 from totemviz.filetypes.detection import FileType, detect_file_type
+from totemviz.filetypes.encodings import refuse_wrong_encoding
 
 MAX_SMALL_FILE_BYTES = 16 * 1024 * 1024
 """The size limit for lessons, corosync.conf, and settings. A device or pipe might never end."""
@@ -29,6 +30,8 @@ def read_small_text(
     if file_type in (FileType.CAPTURE, FileType.KEY, FileType.ARCHIVE, FileType.UNSUPPORTED):
         raise UserError(file_type.format_mismatch(source.name))
     try:
-        return decode_text(content, errors)
+        text = decode_text(content, errors)
     except UnicodeDecodeError:
         raise UserError(f"{source.name}: The file isn't valid UTF-8. Save it with UTF-8 encoding.") from None
+    refuse_wrong_encoding(text, source.name, content)
+    return text

@@ -1,7 +1,6 @@
 """Tests that a log as people really paste it gives the result of the clean log, or a warning that names the damage."""
 
 import json
-import quopri
 import re
 import textwrap
 from pathlib import Path
@@ -100,10 +99,6 @@ def test_terminal_wrapping_is_undone():
 def test_quotation_changes_nothing(prefix, name, clean_name):
     lines = (PASTED / name).read_text(encoding="utf-8").splitlines()
     assert explain_lines([prefix + line for line in lines]) == explain_files(clean_name)
-
-
-def test_source_of_a_mail_changes_nothing():
-    assert explain(quopri.encodestring((PASTED / "full.log").read_bytes())) == explain_files("full.log")
 
 
 def test_break_after_an_equals_sign_is_not_decoded_as_a_mail():
@@ -222,11 +217,6 @@ def test_lines_that_have_run_together_are_counted():
 def test_file_name_from_grep_changes_nothing(path):
     lines = read_clean_lines(PASTED / "full.log")
     assert explain_lines([f"{path}:{line}" for line in lines]) == explain_lines(lines)
-
-
-def test_utf8_after_utf16_is_counted():
-    content = make_log({0: EXPIRY}).encode("utf-16") + (PASTED / "full.log").read_bytes()
-    assert list_damage(explain(content)) == [(1, 2)]
 
 
 def test_marker_alone_is_refused():

@@ -2,7 +2,8 @@
 
 The data flows through these modules in order:
 
-1. `line_reader` and `line_window` read the lines of a file, and skip the irrelevant ones in bulk.
+1. `line_reader` and `line_window` read the lines of a file, and skip the irrelevant ones in bulk. `mail_source`
+   recognizes the encoded text of a mail, which is refused.
 2. `structured_formats` reads records. `wrapped_lines`, `json_lines`, and `cut_lines` recognize what copying has done to
    a line, and `damaged_lines` counts what can't be read. `syslog_header` splits a line, and `timestamps` parses its
    time.

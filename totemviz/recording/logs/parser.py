@@ -8,19 +8,22 @@ never guessed.
 import re
 from bisect import bisect
 from collections import deque
+from collections.abc import Iterator
 
 from totemviz.events.logcatalog import matcher
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PMXCFS_AND_HA, LineMatch
 from totemviz.events.logcatalog.rows import PLACEHOLDER, LogEvent, Message
 from totemviz.fileio.input_streams import InputSource
+from totemviz.filetypes.encodings import refuse_wrong_encoding
 from totemviz.recording.logs.cut_lines import CutDetector
 from totemviz.recording.logs.damaged_lines import Damage, DamagedLines
 from totemviz.recording.logs.error_lines import is_notable_error
 from totemviz.recording.logs.floods import FloodFilter
-from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, is_separator, read_blocks
+from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, LogError, is_separator, read_blocks
 from totemviz.recording.logs.line_window import LineWindow
 from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.logs.lookup import look_up, look_up_start, split_line
+from totemviz.recording.logs.mail_source import is_quoted_printable
 from totemviz.recording.logs.structured_formats import RecordReader
 from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine
 from totemviz.recording.logs.timestamps import TimestampParser
@@ -38,21 +41,33 @@ _CORE_PROGRAMS = (*_CLUSTER_PROGRAMS, "kernel")
 _CLUSTER_PROGRAM_HEADER = re.compile(rf"(?:{'|'.join(_CLUSTER_PROGRAMS)})\[\d+\]: ")
 _EMBEDDED_CLUSTER_LINE = re.compile(rf"\d\d:\d\d:\d\d\S{{0,20}} \S{{1,64}} {_CLUSTER_PROGRAM_HEADER.pattern}")
 _MIN_RUN_TOGETHER_LENGTH = 100
-_WRONG_ENCODING = re.compile(r"[\u2000-\u7eff]{200}")
-"""Matches ASCII text that was decoded as UTF-16, because it was appended to such a file."""
 _ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
 """Matches a number so long that the line must be corrupt. Python refuses to convert very long numbers."""
 _SYSLOG_TIMESTAMP_LENGTH = len("Oct 14 08:53:18 ")
 _REPEATED = re.compile(r"message repeated (\d{1,9}) times: \[ ?(.*?)\]?")
+_MAIL_SOURCE_ERROR = (
+    "The text can't be read, because it seems to be the source of a mail (quoted-printable). "
+    "Open the mail in a mail program, and copy the log from there."
+)
 
 
 def parse_log(source: InputSource) -> list[LogLine]:
     """Return the lines of a log that matter, in file order. Damage is added to `source.warnings`.
 
     Raises:
+        UserError: Some of the text has an unsupported encoding.
         OSError: The file can't be read.
     """
     return _LogParser(source).parse()
+
+
+def _read_checked_blocks(source: InputSource) -> Iterator[str]:
+    start = source.first_block
+    number = 1
+    for block in read_blocks(source):
+        refuse_wrong_encoding(block, source.name, start, number)
+        number += block.count("\n") + 1
+        yield block
 
 
 class _LogParser:
@@ -60,7 +75,7 @@ class _LogParser:
 
     def __init__(self, source: InputSource) -> None:
         self._source = source
-        self._window = LineWindow(read_blocks(source))
+        self._window = LineWindow(_read_checked_blocks(source))
         self._damaged = DamagedLines()
         self._cuts = CutDetector(self._window)
         self._records = RecordReader(self._window, self._damaged)
@@ -105,6 +120,8 @@ class _LogParser:
             self._window.skip_same_shape()
         elif len(text) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(text):
             self._damaged.add(Damage.GARBLED, number)
+        elif is_quoted_printable(text, self._window):
+            raise LogError(f"{self._source.name}:{number}: {_MAIL_SOURCE_ERROR}")
         elif is_separator(text):
             self._begin_period()
             self._separator_numbers.append(number)
@@ -141,7 +158,7 @@ class _LogParser:
         if not is_irrelevant:
             return
         is_from_cluster = header.process in _CLUSTER_PROGRAMS and header.level not in ("debug", "trace")
-        if "\0\0" in text.strip("\0") or (is_from_cluster and "\ufffd" in text) or _WRONG_ENCODING.search(text):
+        if "\0\0" in text.strip("\0") or (is_from_cluster and "\ufffd" in text):
             self._damaged.add(Damage.GARBLED, number)
         elif is_plain and self._might_be_pasted(number):
             self._note_comment(number, text)

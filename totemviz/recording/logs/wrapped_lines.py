@@ -4,8 +4,6 @@ A terminal breaks a line at its last column, even inside a word. A mail program 
 space. The lengths of the nearby lines suggest which happened, if any, and the catalog of known messages decides.
 """
 
-import quopri
-import re
 from collections.abc import Sequence
 from itertools import pairwise, takewhile
 
@@ -14,8 +12,6 @@ from totemviz.recording.logs.line_reader import is_separator
 from totemviz.recording.logs.line_window import LineWindow
 from totemviz.recording.logs.lookup import BOOT_MARKERS, look_up, split_line
 
-_QUOTED_PRINTABLE_LINE = re.compile(r"(?=.{,76}$)(?:[^=]|=(?:3D|20|09|[89A-F][0-9A-F]|$))*")
-"""A line of at most 76 characters, in which `=` encodes only what mail programs have to encode (RFC 2045)."""
 _MIN_WIDTH = 30
 _MAX_PIECES = 8
 _NEARBY_LINES = 16
@@ -41,7 +37,7 @@ def join_wrapped_line(line: str, window: LineWindow) -> str:
     if len(pieces) == 1:
         return line
     nearby = [other.removeprefix(quote) for other in list_nearby_lines(window)]
-    candidates = [*_decode_mail_source(pieces), _guess_from_widths(pieces, nearby)]
+    candidates = [_guess_from_widths(pieces, nearby)]
     for count in range(1, len(pieces) + 1):
         candidates += ((count, text) for text in _list_joins(pieces[:count]))
     # Of equally good candidates, the first wins.
@@ -53,15 +49,6 @@ def join_wrapped_line(line: str, window: LineWindow) -> str:
 def list_nearby_lines(window: LineWindow) -> list[str]:
     """Return the current line and those around it, which were probably wrapped in the same way."""
     return [*window.list_recent(_NEARBY_LINES), *window.list_next(_NEARBY_LINES)]
-
-
-def _decode_mail_source(pieces: list[str]) -> list[tuple[int, str]]:
-    """Return the number of pieces and their text if they might be quoted-printable, which marks each break with `=`."""
-    count = 1 + len(list(takewhile(lambda piece: piece.endswith("="), pieces[:-1])))
-    if count == 1 or not all(map(_QUOTED_PRINTABLE_LINE.fullmatch, pieces[:count])):
-        return []
-    encoded = "\n".join(pieces[:count]).encode()
-    return [(count, quopri.decodestring(encoded).decode(errors="replace"))]
 
 
 def _list_joins(pieces: list[str]) -> list[str]:
