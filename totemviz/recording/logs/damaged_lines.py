@@ -23,6 +23,7 @@ class Damage(Enum):
     RUN_TOGETHER = "line", "Several messages share a line, probably because copying removed the line breaks."
     EXTRA_TEXT = "line", "A known message is followed by extra text, such as a note that someone added."
     HEADER = "line", "The text before the name of the daemon has an unknown format."
+    AMBIGUOUS_BREAK = "line", "A line break is either inside a number or between two, so a number might be wrong."
 
 
 class DamagedLines:

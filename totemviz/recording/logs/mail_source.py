@@ -8,7 +8,7 @@ from totemviz.recording.logs.lookup import split_line
 from totemviz.recording.logs.wrapped_lines import list_nearby_lines
 
 _MAX_WIDTH = 76
-_MIN_BROKEN_WIDTH = 60
+_MIN_BROKEN_WIDTH = 64
 """Some mail programs break a line after the last word that fits."""
 _ENCODED_LINE = re.compile(rf"(?=.{{,{_MAX_WIDTH}}}$)(?:[^=]|=(?:3D|20|09|[89A-F][0-9A-F]|$))*")
 """A line in which `=` only marks a break, or encodes what mail programs have to encode."""
@@ -22,7 +22,7 @@ def is_quoted_printable(line: str, window: LineWindow) -> bool:
         return False
     following = "".join(window.list_next(1))
     if line.endswith("=") and _is_broken(line, following):
-        return _ENCODED_LINE.fullmatch(following) is not None and _are_breaks_marked(len(line), window)
+        return _ENCODED_LINE.fullmatch(following) is not None and _are_breaks_marked(window)
     might_matter = bool(split_line(line).process) or line.startswith("__")  # A journal export has such fields.
     return might_matter and _CERTAIN_CODE.search(line) is not None
 
@@ -32,8 +32,8 @@ def _is_broken(line: str, following: str) -> bool:
     return len(line) >= _MIN_BROKEN_WIDTH and not is_base64 and bool(following) and not split_line(following).stamp
 
 
-def _are_breaks_marked(width: int, window: LineWindow) -> bool:
-    """Return whether most nearby breaks at this width have the mark. A terminal breaks after `=` only by chance."""
+def _are_breaks_marked(window: LineWindow) -> bool:
+    """Return whether most nearby breaks have the mark. A wrapped line ends with `=` only by chance."""
     pairs = pairwise(list_nearby_lines(window))
-    broken = [line for line, following in pairs if len(line) == width and _is_broken(line, following)]
+    broken = [line for line, following in pairs if len(line) <= _MAX_WIDTH and _is_broken(line, following)]
     return sum(line.endswith("=") for line in broken) > len(broken) / 2

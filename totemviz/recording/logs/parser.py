@@ -27,7 +27,7 @@ from totemviz.recording.logs.mail_source import is_quoted_printable
 from totemviz.recording.logs.structured_formats import RecordReader
 from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine
 from totemviz.recording.logs.timestamps import TimestampParser
-from totemviz.recording.logs.wrapped_lines import join_wrapped_line
+from totemviz.recording.logs.wrapped_lines import LineJoiner
 from totemviz.sentinels import NO_TIME
 
 _MAX_PASTED_LINES = 300
@@ -78,6 +78,7 @@ class _LogParser:
         self._window = LineWindow(_read_checked_blocks(source))
         self._damaged = DamagedLines()
         self._cuts = CutDetector(self._window)
+        self._joiner = LineJoiner(self._window, self._damaged)
         self._records = RecordReader(self._window, self._damaged)
         self._timestamps = TimestampParser(source.mtime_s)
         self._kept = FloodFilter(self._window)
@@ -133,7 +134,7 @@ class _LogParser:
                     self._begin_period()
                 self._add(number, header)
         else:
-            self._read_text(number, join_wrapped_line(text, self._window))
+            self._read_text(number, self._joiner.join(text))
 
     def _read_text(self, number: int, text: str) -> None:
         header = split_line(text)
