@@ -183,7 +183,7 @@ def test_empty_logs_beside_captures_are_only_notes() -> None:
     report = json.loads(run_totemviz("explain", "--json", *paths).stdout)
     assert tuple(report["outcome"]) == Outcome.__struct_fields__
     assert not report["warnings"] and any("pve1.log" in note for note in report["notes"])
-    with pytest.warns(UserWarning, match="no log messages"):
+    with pytest.warns(UserWarning, match="is empty"):
         assert totemviz.load(*paths).nodes == ("pve1", "pve2", "pve3")
 
 

@@ -8,6 +8,7 @@ from collections import Counter
 from enum import Enum
 
 from totemviz.fileio.input_streams import START_BYTES, decode_text
+from totemviz.filetypes.conf_text import resembles_conf
 
 MIN_KEY_BYTES = 128
 """The minimum size of an authkey. Corosync rejects shorter keys."""
@@ -22,7 +23,8 @@ _FOREIGN_HEADER = re.compile(r"(?s:.{,32})(?:\0\0|[\x01-\x06\x10-\x1a])|%PDF-|\{
 _UNPRINTABLE = re.compile(r"[\x01-\x08\x0b\x0e-\x1a\x1c-\x1f\ufffd]")
 """Matches an invalid byte or a control character. Logs can contain the escape character, for colors."""
 
-_RUN = re.compile(r'\s*\{\s*"id"\s*:\s*\d')
+_RUN = re.compile(r'\s*\{\s*"(?:id"\s*:\s*\d|.*"type"\s*:\s*"run_started")')
+"""Matches the first event of an export, whatever the order of its keys."""
 _DIAL = re.compile(r"^[ \t]*(?:\[dominoes\]|dominoes[ \t]*[=.])", re.MULTILINE)
 LEVEL_LINE = re.compile(r"^(?:\[moves\]|rule[ \t]*=)", re.MULTILINE)
 """Matches a line that appears only in puzzle files. A puzzle is a level of the game "Break the protocol"."""
@@ -118,6 +120,8 @@ def _detect_text_type(text: str) -> FileType:
         is_stray_line = log_line_count == 1 and CONF_SECTION.match(settings) is not None
         if log_line_count == 0 or is_stray_line:
             return FileType.CONF
+    if not _LOG_LINE.search(_CONF_COMMENT.sub("", text)) and resembles_conf(text):
+        return FileType.CONF
     return FileType.LOG if _LOG_LINE.search(text) else FileType.TEXT
 
 

@@ -154,7 +154,7 @@ def test_newest_first_log_is_reversed():
 @pytest.mark.parametrize(
     ("content", "hint"),
     [
-        (b"", "no log messages"),
+        (b"", "is empty"),
         (b"hello\nworld\n", "journalctl --since yesterday"),
         (
             b"".join(b"Nov 06 08:33:18 pve%d corosync[1]: [QUORUM] Members[1]: 2\n" % node for node in range(200)),

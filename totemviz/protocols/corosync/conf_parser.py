@@ -29,6 +29,9 @@ _QUOTED = re.compile(r"(\A|:[ \t]*)\"([^\"]*)\"[ \t]*\Z")
 _CIDR_SUFFIX = re.compile(r"(_addr:[ \t]*[0-9a-fA-F.:]+)/[0-9]+")
 _WIDE_COLON = re.compile(r"([ \t]*\w+)\uff1a")
 _SHELL_PROMPT = re.compile(r"\[?[\w.-]+@[\w.-]+[: ][^#$]{0,80}[#$]( |\Z)|cat\b.*<<|EOF\Z")
+_LINE_NUMBER = re.compile(r"[ \t]*[0-9]+(?:[ \t]*[:|][ \t]*|[ \t]+)(?:[a-z]\w*[ \t]*(?:\{|: )|\})")
+_QUOTE_MARKER = re.compile(r"[ \t]*(?:>|&gt;)")
+_SECTION_WITHOUT_BRACE = re.compile(r"[ \t]*(?:totem|nodelist|node|quorum|logging|interface|device|net|system)[ \t]*\Z")
 
 _STATEMENT_BOUNDARY = re.compile(r"(?<=\{)|(?=\})|(?<=\})|(?<=[^\s{:])[ \t]+(?=[a-z]\w*:[ \t])")
 """Matches the places at which a line with several statements, such as `node { name: a }`, is split."""
@@ -206,6 +209,8 @@ def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> C
     Raises:
         ConfError: The text has a syntax error.
     """
+    if not text.strip():
+        raise ConfError(path, 1, "the file is empty; copy it again from a node that has the whole file")
     # Some callers pass text with surrogate escapes for bytes that aren't valid UTF-8.
     lines = text.encode(errors="replace").decode().split("\n")
     stack = [_OpenSection("", 1, "")]
@@ -236,10 +241,15 @@ def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> C
 def describe_common_typo(value: str) -> str:
     """Return a description and a fix for an easily missed mistake in a line or value, or "" if none.
 
-    The mistakes are pasted shell prompts, invisible characters, full-width colons, quotes, and trailing comments.
+    The mistakes are pasted shell prompts, line numbers, quote markers, invisible characters, full-width colons, quotes,
+    and trailing comments.
     """
     if _SHELL_PROMPT.match(value):
         return "this line is from a shell session; remove it"
+    if _LINE_NUMBER.match(value):
+        return "the line begins with a line number; copy the file without line numbers"
+    if _QUOTE_MARKER.match(value):
+        return "the line is quoted; remove the '>' from each line"
     if _INVISIBLE_CHARACTER.search(value):
         return "the line has a no-break space or a hidden character, probably from a web page; retype the line"
     if _WIDE_COLON.match(value):
@@ -278,6 +288,8 @@ def _read_line(line: str, number: int, stack: list[_OpenSection]) -> str | None:
         return _read_key(line, number, stack[-1])
     if "}" in line:
         return _close_section(line, stack)
+    if _SECTION_WITHOUT_BRACE.match(line):
+        return f"missing '{{' after {line}; write '{line} {{' on one line"
     return "this line isn't valid; write 'key: value', 'section {', or '}'"
 
 

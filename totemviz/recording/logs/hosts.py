@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from totemviz.events.events import UNNAMED_NODE
 from totemviz.events.logcatalog.rows import LogEvent
-from totemviz.fileio.input_streams import InputSource, InputWarning
+from totemviz.fileio.input_streams import InputSource, InputWarning, decode_text
 from totemviz.grouping import group_by
 from totemviz.recording.logs.boot_markers import insert_boot_markers
 from totemviz.recording.logs.line_reader import LogError
@@ -95,9 +95,10 @@ def _select_timed(lines: list[LogLine]) -> list[LogLine]:
 
 def _read_file(source: InputSource, default_host: str) -> list[list[LogLine]]:
     """Return the lines of each command's output in a file."""
+    is_empty = not decode_text(source.first_block).strip()
     lines = parse_log(source)
     if not any(line.is_informative and not line.is_boot_marker for line in lines):
-        message = "The file has no log messages that totemviz recognizes."
+        message = "The file is empty." if is_empty else "The file has no log messages that totemviz recognizes."
         source.warnings.append(InputWarning(source.name, message, is_damage=False))
         return []
     if any(_might_be_clock_change(*pair) for pair in pairwise(_select_timed(lines))):
