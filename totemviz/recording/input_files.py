@@ -20,6 +20,7 @@ from totemviz.errors import UserError
 from totemviz.fileio.atomic import add_path_to_errors
 from totemviz.fileio.input_streams import InputSource, InputWarning, decode_text, is_literal_text_argument
 from totemviz.filetypes.detection import CONF_SECTION, FileType, detect_file_type, is_mostly_prose
+from totemviz.filetypes.encodings import refuse_wrong_encoding
 from totemviz.filetypes.small_text import MAX_SMALL_FILE_BYTES
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.inputs import Inputs
@@ -108,6 +109,12 @@ class InputOpener(ExitStack):
             raise UserError(str(source.warnings[0]))
         if file_type is FileType.UNSUPPORTED:
             raise _UnsupportedFileError(file_type.format_mismatch(source.name))
+        if file_type is FileType.TEXT:
+            text = decode_text(source.first_block)
+            # In a directory, such a file would otherwise pass for an unrelated one.
+            refuse_wrong_encoding(text, source.name, source.first_block)
+            if not text.strip() and source.name.lower().endswith(".conf"):  # An empty file has only its name.
+                file_type = FileType.CONF
         if file_type is FileType.LOG and CONF_SECTION.search(decode_text(source.first_block)):
             message = "The file has log lines, so the corosync.conf in it is ignored. Pass that as a separate file."
             source.warnings.append(InputWarning(source.name, message, is_damage=False))

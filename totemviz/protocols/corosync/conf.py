@@ -251,6 +251,8 @@ class _ConfValidator:
             self.errors.warn(entry, f"key {entry.key} is outside a section, so corosync ignores it")
         self._check_subsections(self.tree, "")
         totem = self.totem
+        if not any(self.tree.find_sections("totem")):
+            self.errors.fail(None, "no totem section, so this might be only a part of the file; pass the whole file")
         if totem.get_int("version") != 2:
             self.errors.fail(totem.get("version") or totem, "totem.version must be 2; write 'version: 2'")
         transport = Transport(totem.get_text("transport", Transport.KNET.value))
