@@ -187,6 +187,9 @@ def _might_continue(previous: str, line: str, *, has_stamp: bool) -> bool:
     header = split_line(line)
     if header.stamp_format == "boot" and previous.rstrip().endswith(" kernel:"):
         return True  # Syslog keeps the uptime at the start of the kernel's message.
+    start = split_line(previous)
+    if start.stamp and not start.process and " " not in start.text and not header.stamp:
+        return True  # The line is broken between the names of the host and of the program.
     # A continuation can look like a fragment, as in `[TOTEM ] Retransmit List: 1f`.
     begins_line = header.process in PROGRAMS and (bool(header.pid) or not has_stamp)
     return not (header.stamp or begins_line or header.text.startswith(BOOT_MARKERS))
