@@ -21,6 +21,7 @@ from tests.recording.timelines import check_timeline, find_membership_events, li
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.events.events import UNKNOWN, DatagramReceived, DatagramSent, HostLinkChanged, ProcessStarted, RunStarted
 from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.conf import parse
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import Transport
 from totemviz.protocols.totem.effects import (
@@ -36,7 +37,6 @@ from totemviz.protocols.totem.effects import (
 from totemviz.protocols.totem.states import GatherReason
 from totemviz.protocols.totem.wire import HoldCancel, Join, Mcast, MergeDetect, Token
 from totemviz.recording.capture_loader import Recording, load_recording
-from totemviz.recording.input_files import load_conf
 from totemviz.recording.packets.pcap import CaptureError
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec
@@ -207,7 +207,8 @@ def test_recording_is_consistent_and_deterministic(paths: list[Path]) -> None:
 
 
 def test_names_and_timeouts_come_from_corosync_conf() -> None:
-    conf = load_conf(TESTS / "protocols/corosync/data/proxmox-5-nodes.conf")
+    text = (TESTS / "protocols/corosync/data/proxmox-5-nodes.conf").read_text(encoding="utf-8")
+    conf = parse(text.replace("192.0.2.1", "10.77.0."), "corosync.conf")  # These are the captured addresses.
     started = load_recording([KNET], conf=conf).timeline[0]
     assert not started.inferred
     assert started.body.timeouts_ms["token"] == 4950

@@ -24,6 +24,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_problems import explain_missing_messages, iter_warnings
+from totemviz.recording.conf_match import compare_with_capture
 from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.observers.blocked_corosync import find_blocked_corosync
 from totemviz.recording.observers.blocked_pmxcfs import PMXCFS_GROUPS, find_blocked_pmxcfs
@@ -33,7 +34,7 @@ from totemviz.recording.observers.event_builder import EventBuilder
 from totemviz.recording.observers.findings import Drop, Inference
 from totemviz.recording.observers.isolation import find_isolations
 from totemviz.recording.observers.links import find_link_changes
-from totemviz.recording.observers.node_identity import NodeIdentities
+from totemviz.recording.observers.node_identity import NodeIdentities, list_node_addresses
 from totemviz.recording.observers.pending_events import PendingEventBuffer
 from totemviz.recording.observers.quorum import QuorumObserver
 from totemviz.recording.observers.restarts import find_knet_starts
@@ -94,12 +95,14 @@ class Recording(msgspec.Struct, frozen=True):
         summary: Statistics of the packets.
         notable_events: The `RunStarted` event, followed by the status reports and the events that lead to them.
         warnings: The damage, gaps, and clock problems in the captures.
+        conf: The corosync.conf that was used, or None if there is none that matches the captures.
     """
 
     timeline: Timeline
     summary: CaptureSummary
     notable_events: list[Event]
     warnings: list[InputWarning]
+    conf: CorosyncConf | None = None
 
 
 def load_recording(
@@ -222,15 +225,17 @@ class CaptureLoader:
             raise CaptureError(explain_missing_messages(self._captures, collected, has_keys=self._keys is not None))
         collected.finish()
         collected.rings.is_truncated = bool(self._count_truncated())
-        identities = NodeIdentities(collected, self._captures, self._conf)
-        started, node_additions = self._describe_cluster(collected, identities)
+        mismatch = compare_with_capture(self._conf, list_node_addresses(collected)) if self._conf else None
+        conf = None if mismatch else self._conf
+        identities = NodeIdentities(collected, self._captures, conf)
+        started, node_additions = self._describe_cluster(collected, identities, conf)
         traffic = Traffic(collected, identities, started.timeouts_ms)
         started = replace(started, has_pmxcfs=any(traffic.iter_multicasts(PMXCFS_GROUPS)))
         coverage = Coverage(traffic)
-        quorum = QuorumObserver(traffic, self._conf)
+        quorum = QuorumObserver(traffic, conf)
 
         pending = PendingEventBuffer(started.epoch_ns, is_outline=self.is_outline)
-        are_timeouts_estimated = self._conf is None
+        are_timeouts_estimated = conf is None
         pending.add(started.epoch_ns, WORLD, started, rule=Rule.RING if are_timeouts_estimated else None)
         builder = EventBuilder(traffic, coverage, quorum, pending)
         scans = [node_additions, quorum.iter_qdevice_votes(), *_list_scans(traffic, coverage)]
@@ -241,8 +246,9 @@ class CaptureLoader:
 
         notable_events = pending.writer.notable_events
         warnings = [*self._clock_warnings, *iter_warnings(self._captures, collected, coverage.gaps)]
+        warnings += [mismatch] if mismatch else []
         summary = self._summarize(collected, notable_events, warnings)
-        return Recording(pending.timeline, summary, notable_events, warnings)
+        return Recording(pending.timeline, summary, notable_events, warnings, conf)
 
     def _count_truncated(self) -> Counter[int]:
         """Return the number of partly captured packets, by target port."""
@@ -250,19 +256,19 @@ class CaptureLoader:
         return Counter(packet.port for packet in packets if packet.obstacle is Obstacle.TRUNCATED and packet.port)
 
     def _describe_cluster(
-        self, collected: TrafficCollector, identities: NodeIdentities
+        self, collected: TrafficCollector, identities: NodeIdentities, conf: CorosyncConf | None
     ) -> tuple[RunStarted, list[Inference]]:
         """Return the first event of the timeline, and a `NodeAdded` event for each node that appears later."""
         ports = collected.cluster_ports.values()
         epoch_ns = min(port.first_ns for port in ports)
         transport = Transport.KNET if any(port.has_pings for port in ports) else Transport.UDPU
-        if self._conf is None:
+        if conf is None:
             config = _estimate_config(collected, identities, transport)
             names = {}
             late_nodes = identities.find_late_nodes(epoch_ns)
         else:
-            config = self._conf.totem
-            names = {node.nodeid: node.name for node in self._conf.nodes}
+            config = conf.totem
+            names = {node.nodeid: node.name for node in conf.nodes}
             late_nodes = {}
         nodes = []
         node_additions = []

@@ -178,6 +178,15 @@ class NodeIdentities:
         return {owner.node for owners in self._owners.values() if owners[0].node == node for owner in owners}
 
 
+def list_node_addresses(traffic: TrafficCollector) -> dict[int, set[str]]:
+    """Return the IP addresses that the packet headers show for each node, by node ID."""
+    addresses: defaultdict[int, set[str]] = defaultdict(set)
+    for address, owners in _find_owners(traffic.headers.list_headers()).items():
+        for owner in owners:
+            addresses[owner.node].add(address)
+    return addresses
+
+
 def _find_owners(headers: list[PacketHeader]) -> dict[str, list[_AddressOwner]]:
     """Return the successive owners of each address.
 
