@@ -15,6 +15,7 @@ from totemviz.filetypes.detection import FileType
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump, parse
 from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.conf_match import compare_with_logs
 from totemviz.recording.logs.hosts import Logs, read_logs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.recording.merge import MergedRecording, merge_sources
@@ -94,6 +95,14 @@ class Inputs:
         return msgspec.structs.replace(newest, warnings=tuple(warnings))
 
     @cached_property
+    def matching_conf(self) -> CorosyncConf | None:
+        """The corosync.conf, unless the logs show other nodes. The file then gets a warning."""
+        if self.conf is not None and (warning := compare_with_logs(self.conf, self.logs)):
+            self.sources[FileType.CONF][0].warnings.append(warning)
+            return None
+        return self.conf
+
+    @cached_property
     def keys(self) -> Keyring | None:
         """The keys for decrypting captures, or None if no key file was given."""
         paths = [source.path for source in self.sources[FileType.KEY]]
@@ -106,7 +115,7 @@ class Inputs:
         if not sources:
             return None
         is_outline = not self.needs_packets and not self.sources[FileType.LOG]  # Logs are placed between the packets.
-        return load_recording(sources, self.keys, self.conf, self.on_capture_progress, is_outline=is_outline)
+        return load_recording(sources, self.keys, self.matching_conf, self.on_capture_progress, is_outline=is_outline)
 
     @cached_property
     def logs(self) -> Logs:
@@ -121,7 +130,8 @@ class Inputs:
         has_log_lines = any(self.logs.iter_lines())
         if has_log_lines:
             title = ", ".join(Path(source.name).name for source in self.sources[FileType.LOG])
-            return merge_sources(self.logs, self.capture, self.conf, title)
+            conf = self.matching_conf if self.capture is None else self.capture.conf
+            return merge_sources(self.logs, self.capture, conf, title)
         if self.capture is None:
             self._raise_unusable_logs()
         return MergedRecording(self.capture.timeline, self.capture.notable_events, self.capture.warnings)

@@ -5,13 +5,14 @@ which the logs of all hosts then narrow down.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from ipaddress import ip_address
 from itertools import chain, count
 
 from totemviz.events.events import NodeInfo
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS_AND_HA
 from totemviz.events.logcatalog.rows import LogEvent
-from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.conf import CorosyncConf, NodeConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.log_line import LogLine
@@ -36,19 +37,20 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
     Args:
         logs: The logs of the cluster.
-        conf: The cluster's configuration, if available.
+        conf: The cluster's configuration, if it is available and matches the logs.
         known_ids: The node IDs that a capture shows.
 
     Raises:
         LogError: The logs mention too many nodes.
     """
-    ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
+    candidates = _collect_candidates(logs)
+    configured = _name_configured_nodes(conf, candidates) if conf is not None else {}
+    # A node without a name in the file can be any of the hosts.
+    ids = {name: nodeid for nodeid, name in configured.items() if name in candidates or not is_address(name)}
     lines = list(chain(*logs.by_host.values()))
     # The nodes that the inputs mention individually, not just in member lists.
     individual_ids = known_ids.union(*map(_list_other_nodes, lines))
-    mentioned_ids = individual_ids.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
-    mentioned_ids.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
-    candidates = _collect_candidates(logs)
+    mentioned_ids = known_ids.union(configured, collect_mentioned_ids(logs))
     if max(len(mentioned_ids), len(candidates)) > MAX_NODES:
         raise LogError(f"The logs mention more than {MAX_NODES} nodes. Pass the logs from only one cluster.")
 
@@ -63,8 +65,49 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
             info = _invent_id(host, possible_ids, mentioned_ids, set(nodes))
         nodes[info.nodeid] = info
     for nodeid in mentioned_ids - nodes.keys():
-        nodes[nodeid] = NodeInfo(nodeid, f"node {nodeid}")
+        nodes[nodeid] = NodeInfo(nodeid, configured.get(nodeid, f"node {nodeid}"))
     return [nodes[nodeid] for nodeid in sorted(nodes)]
+
+
+def collect_mentioned_ids(logs: Logs) -> set[int]:
+    """Return all node IDs that appear in the lines with a timestamp."""
+    lines = list(chain(*logs.by_host.values()))
+    peers = {int(line.values["peer"]) for line in lines if "peer" in line.values}
+    return peers.union(*map(_list_other_nodes, lines), *map(_list_members, lines), *map(parse_process_nodes, lines))
+
+
+def contradicts_id(lines: list[LogLine], nodeid: int) -> bool:
+    """Return whether the log of a host shows that the host doesn't have this node ID."""
+    is_missing_from_own_list = any(ids and nodeid not in ids for ids in map(_find_own_ids, lines))
+    return is_missing_from_own_list or any(nodeid in _list_other_nodes(line) for line in lines)
+
+
+def find_configured_node(conf: CorosyncConf, host: str) -> NodeConf | None:
+    """Return the node that has a host's name, or None. Either name can lack the domain, and case is ignored."""
+    name = host.lower()
+    same = [node for node in conf.nodes if node.name.lower() == name]
+    similar = [
+        node
+        for node in conf.nodes
+        if node.name.lower().startswith(f"{name}.") or name.startswith(f"{node.name.lower()}.")
+    ]
+    matching = same or similar
+    return matching[0] if len(matching) == 1 else None
+
+
+def is_address(name: str) -> bool:
+    """Return whether a text is an IP address. A node without a `name` in corosync.conf is named after its address."""
+    try:
+        ip_address(name)
+    except ValueError:
+        return False
+    return True
+
+
+def _name_configured_nodes(conf: CorosyncConf, hosts: Iterable[str]) -> dict[int, str]:
+    """Return the name of each configured node by ID, spelled as in the logs if they have the node."""
+    logged = {node.nodeid: host for host in sorted(hosts) if (node := find_configured_node(conf, host))}
+    return {node.nodeid: logged.get(node.nodeid, node.name) for node in conf.nodes}
 
 
 def _list_members(line: LogLine) -> tuple[int, ...]:
