@@ -280,11 +280,11 @@ def name_subjects(span: Span) -> set[str]:
         ("broken-pair/pve3.log", ""),
     ],
 )
-def test_facts_survive_the_removal_of_other_lines(pattern: str, recording: str) -> None:
+def test_facts_survive_the_removal_of_other_lines(pattern: str, recording: str, exhaustive: bool) -> None:
     lines = read(pattern, recording)[0].splitlines()
     whole = Reading(lines)
     random = Random(0)
-    for _ in range(60):
+    for _ in range(60 if exhaustive else 15):
         kept = [lines[index] for index in sorted(random.sample(range(len(lines)), random.randrange(2, len(lines))))]
         excerpt = Reading(kept)
         text = "\n".join(kept)

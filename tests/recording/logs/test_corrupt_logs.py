@@ -33,10 +33,11 @@ def corrupt(random: Random, data: bytes) -> bytes:
 
 
 @pytest.mark.slow
-def test_corrupt_log_is_analyzed_or_rejected_cleanly():
+def test_corrupt_log_is_analyzed_or_rejected_cleanly(exhaustive):
+    seed_count = 4 if exhaustive else 1
     used = 0
     for path in LOGS:
-        for seed in range(4):
+        for seed in range(seed_count):
             try:
                 session = open_session(open_logs(corrupt(Random(f"{path.name} {seed}"), path.read_bytes())))
             except UserError:
@@ -44,4 +45,4 @@ def test_corrupt_log_is_analyzed_or_rejected_cleanly():
             assert list(render_text(session.build_report()))
             session.cursor.move_to(len(session.timeline) - 1)
             used += 1
-    assert used > 2 * len(LOGS)
+    assert used > seed_count * len(LOGS) / 2

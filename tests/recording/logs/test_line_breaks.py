@@ -5,6 +5,7 @@ import pytest
 from tests.explain.reading import CASES, open_logs
 from tests.recording.logs.pasting import wrap_like_a_mail, wrap_like_a_terminal
 from tests.recording.logs.test_pasted_logs import (
+    explain_clean_log,
     explain_lines,
     get_incident,
     list_damage,
@@ -68,7 +69,6 @@ def test_uptime_can_begin_a_continuation():
 @pytest.mark.parametrize("wrap", [wrap_like_a_terminal, wrap_like_a_mail])
 def test_no_summary_changes_silently(wrap, width):
     for path in list_timed_logs():
-        lines = read_clean_lines(path)
-        clean = explain_lines(lines)
-        report = explain_lines(wrap(lines, width))
+        clean = explain_clean_log(path)
+        report = explain_lines(wrap(read_clean_lines(path), width))
         assert get_incident(report) == get_incident(clean) or list_damage(report) != list_damage(clean), path.name

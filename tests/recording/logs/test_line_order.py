@@ -2,10 +2,9 @@
 
 import re
 from itertools import groupby, permutations
+from random import Random
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
 from tests.explain.reading import BOOT, CASES, CRON, SAMPLE_LOGS, make_log, open_logs
 from tests.recording.logs.long_logs import read_recording_logs
@@ -49,13 +48,14 @@ def make_second(time_s: int, texts) -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in LOGS if name not in AMBIGUOUS])
-@settings(max_examples=10, derandomize=True)
-@given(random=st.randoms(use_true_random=True))
-def test_shuffling_each_second_keeps_the_incident(name: str, random) -> None:
-    shuffled = []
-    for lines in split_seconds(LOGS[name]):
-        shuffled += random.sample(lines, len(lines)) if TIME.match(lines[0]) else lines
-    assert describe_incident("\n".join(shuffled)) == describe_incident(LOGS[name])
+def test_shuffling_each_second_keeps_the_incident(name: str, exhaustive: bool) -> None:
+    incident = describe_incident(LOGS[name])
+    for seed in range(10 if exhaustive else 2):
+        random = Random(seed)
+        shuffled = []
+        for lines in split_seconds(LOGS[name]):
+            shuffled += random.sample(lines, len(lines)) if TIME.match(lines[0]) else lines
+        assert describe_incident("\n".join(shuffled)) == incident, seed
 
 
 @pytest.mark.slow

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+import totemviz
 from tests.explain.reading import CASES, SAMPLE_LOGS, open_logs
 from tests.recording.logs.long_logs import make_failover_log, read_recording_logs, repeat_log
 from tests.tiers import mark_all_but
@@ -16,6 +17,7 @@ from totemviz.session.storage.input_loading import open_session
 
 pytestmark = pytest.mark.slow
 
+PACKAGE = str(Path(totemviz.__file__).parent)
 SHAPES = {
     "flapping membership": read_recording_logs("partition"),
     "flapping links": (CASES / "log-one-late-then-one-cut-off.txt").read_text(),
@@ -28,23 +30,26 @@ SHAPES = {
 
 
 def count_work(function, *arguments) -> Counter[str]:
-    """Return how many lines of each function of totemviz run during a call."""
+    """Return how often each function of totemviz starts, resumes, or repeats a loop during a call."""
     counts = Counter()
+    monitoring = sys.monitoring
+    events = (monitoring.events.PY_START, monitoring.events.PY_RESUME, monitoring.events.JUMP)
 
-    def count_line(frame, *_):
-        counts[frame.f_code] += 1
-        return count_line
+    def count(code, *_):
+        if not code.co_filename.startswith(PACKAGE):
+            return monitoring.DISABLE
+        counts[code.co_filename, code.co_firstlineno] += 1
+        return None
 
-    def enter(frame, *_):
-        return count_line if frame.f_globals.get("__name__", "").startswith("totemviz.") else None
-
-    previous_tracer = sys.gettrace()
-    sys.settrace(enter)
+    monitoring.use_tool_id(monitoring.PROFILER_ID, "count_work")
     try:
+        for event in events:
+            monitoring.register_callback(monitoring.PROFILER_ID, event, count)
+        monitoring.set_events(monitoring.PROFILER_ID, sum(events))
         function(*arguments)
     finally:
-        sys.settrace(previous_tracer)
-    return Counter({f"{Path(code.co_filename).name}:{code.co_firstlineno}": count for code, count in counts.items()})
+        monitoring.free_tool_id(monitoring.PROFILER_ID)
+    return Counter({f"{Path(file).name}:{line}": count for (file, line), count in counts.items()})
 
 
 def assert_linear(function, short: str, long: str) -> None:
@@ -65,16 +70,22 @@ def replay(log: str) -> None:
 
 
 PAUSES_S = {"one incident": 10, "separate incidents": 700}
-TYPICAL_CASES = {(shape, "one incident") for shape in SHAPES} | {("power losses", "separate incidents")}
+TYPICAL_CASES = {
+    ("flapping membership", "one incident"),
+    ("stalled synchronizations", "one incident"),
+    ("fencings", "separate incidents"),
+    ("failovers", "one incident"),
+}
 
 
 @pytest.mark.parametrize(
     "case", mark_all_but(TYPICAL_CASES, product(SHAPES, PAUSES_S), pytest.mark.nightly), ids="-".join
 )
-def test_repeated_faults_take_linear_work(case: tuple[str, str]) -> None:
+def test_repeated_faults_take_linear_work(case: tuple[str, str], exhaustive: bool) -> None:
     shape, spacing = case
     pause_s = PAUSES_S[spacing]
-    assert_linear(replay, repeat_log(SHAPES[shape], 6, pause_s), repeat_log(SHAPES[shape], 24, pause_s))
+    count = 6 if exhaustive else 4
+    assert_linear(replay, repeat_log(SHAPES[shape], count, pause_s), repeat_log(SHAPES[shape], 4 * count, pause_s))
 
 
 def test_explaining_many_guests_takes_linear_work() -> None:

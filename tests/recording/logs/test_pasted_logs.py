@@ -3,6 +3,7 @@
 import json
 import re
 import textwrap
+from functools import cache
 from pathlib import Path
 from random import Random
 
@@ -12,6 +13,7 @@ from hypothesis import strategies as st
 
 from tests.explain.reading import CASES, CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
 from tests.recording.logs import pasting
+from tests.tiers import IS_NIGHTLY
 from totemviz.errors import UserError
 from totemviz.events.logcatalog.matcher import match_cut_line
 from totemviz.events.logcatalog.rows import LogEvent
@@ -53,12 +55,18 @@ def explain_lines(lines):
     return explain("\n".join(lines) + "\n")
 
 
+@cache
+def explain_clean_log(path):
+    return explain_lines(read_clean_lines(path))
+
+
+@cache
 def list_timed_logs():
     return [path for path in LOGS if len(read_clean_lines(path)) > 2]
 
 
 @pytest.mark.slow
-@settings(max_examples=400, derandomize=True)
+@settings(max_examples=400 if IS_NIGHTLY else 60, derandomize=True)
 @given(
     path=st.deferred(lambda: st.sampled_from(list_timed_logs())),
     change=st.sampled_from([None, *REPAIRABLE, pasting.cut_like_a_pager]),
@@ -69,7 +77,7 @@ def list_timed_logs():
 )
 def test_incident_survives_or_the_damage_is_named(path, change, width, seed, is_reordered, is_concatenated):
     lines = read_clean_lines(path)
-    clean = explain_lines(lines)
+    clean = explain_clean_log(path)
     random = Random(seed)
     if is_reordered:
         lines = pasting.interleave_within_seconds(lines, random)
@@ -138,10 +146,11 @@ def test_question_after_a_line_is_no_continuation():
 
 @pytest.mark.parametrize("quote", ["", "> ", pytest.param("    ", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("change", [pasting.wrap_like_a_terminal, pasting.wrap_like_a_mail])
-def test_wrapped_json_is_read_at_any_width(change, quote):
+def test_wrapped_json_is_read_at_any_width(change, quote, exhaustive):
     lines = (PASTED / "clean.json").read_text(encoding="utf-8").splitlines()
     incident = get_incident(explain_files("clean.json"))
-    for width in range(66, 131, 1 if quote.isspace() else 6):
+    indented_step = 1 if exhaustive else 21
+    for width in range(66, 131, indented_step if quote.isspace() else 6):
         report = explain_lines([quote + line for line in change(lines, width)])
         assert (get_incident(report), report["warnings"]) == (incident, ()), width
 

@@ -214,7 +214,7 @@ def check_report(nodes: int, faults: list[str], duration_s: int) -> Inputs:
     return complete
 
 
-@pytest.mark.slow
+@pytest.mark.nightly  # The known hard runs are the sample for CI.
 @settings(max_examples=12, derandomize=True, phases=[Phase.generate])  # Shrinking would take minutes.
 @given(draw_faults())
 def test_report_overstates_no_wait_and_omits_no_fenced_node(faults: list[str]) -> None:

@@ -46,12 +46,12 @@ nightly = pytest.mark.nightly
 RUNS = [
     pytest.param(3, "partition nodes=3 at=20s; heal at=32s", 40, State.NO_QUORUM),
     pytest.param(3, "partition nodes=3 at=20s", 170, State.FENCED, marks=slow),
-    pytest.param(3, "power_loss node=2 at=20s; restart node=2 at=40s", 90, State.REMOVED, marks=slow),
+    pytest.param(3, "power_loss node=2 at=20s; restart node=2 at=40s", 90, State.REMOVED, marks=nightly),
     pytest.param(3, "pause node=2 duration=12s at=20s", 45, State.COROSYNC_PAUSED, marks=slow),
-    pytest.param(3, "shutdown node=2 reboot=true at=20s", 110, State.SHUTTING_DOWN, marks=slow),
-    pytest.param(3, "kill node=3 process=pve-ha-lrm at=20s", 50, State.HA_DIED, marks=slow),
-    pytest.param(4, "partition nodes=3,4 at=20s; heal at=40s", 60, State.SEPARATED, marks=slow),
-    pytest.param(3, "pause node=3 process=pmxcfs duration=54s at=22s", 90, State.WATCHDOG_OVERDUE, marks=slow),
+    pytest.param(3, "shutdown node=2 reboot=true at=20s", 110, State.SHUTTING_DOWN, marks=nightly),
+    pytest.param(3, "kill node=3 process=pve-ha-lrm at=20s", 50, State.HA_DIED, marks=nightly),
+    pytest.param(4, "partition nodes=3,4 at=20s; heal at=40s", 60, State.SEPARATED, marks=nightly),
+    pytest.param(3, "pause node=3 process=pmxcfs duration=54s at=22s", 90, State.WATCHDOG_OVERDUE, marks=nightly),
     pytest.param(3, "disk_fault node=2 fault=io_error at=20s", 110, State.PMXCFS_FAILED, marks=nightly),
     pytest.param(2, "stop_services node=2 at=20s; restart node=2 at=35s", 60, State.COROSYNC_DOWN, marks=nightly),
     pytest.param(5, "power_loss node=1 at=20s; partition nodes=4 at=45s", 220, State.GUEST_DOWN, marks=nightly),
@@ -143,24 +143,36 @@ def test_every_state_in_the_logs_occurred(nodes: int, faults: str, duration_s: i
 @pytest.mark.parametrize(
     ("nodes", "faults", "silent"),
     [
-        (3, "power_loss node=3; restart node=3 at=40s", [3]),
+        pytest.param(3, "power_loss node=3; restart node=3 at=40s", [3], marks=nightly),
         (2, "power_loss node=1; restart node=1 at=40s", [1]),
-        (3, "kill_permanently node=3 process=corosync; restart_service node=3 process=corosync at=40s", [3]),
-        (5, "power_loss node=3; power_loss node=1 at=30s; restart node=3 at=45s; restart node=1 at=50s", [1, 3]),
-        (5, "partition nodes=1; power_loss node=3 at=35s; restart node=3 at=50s", [3]),
-        (3, "partition nodes=3; heal at=35s; power_loss node=3 at=50s; restart node=3 at=65s", [3]),
-        (3, "partition nodes=3; heal at=40s", []),
+        pytest.param(
+            3,
+            "kill_permanently node=3 process=corosync; restart_service node=3 process=corosync at=40s",
+            [3],
+            marks=nightly,
+        ),
+        pytest.param(
+            5,
+            "power_loss node=3; power_loss node=1 at=30s; restart node=3 at=45s; restart node=1 at=50s",
+            [1, 3],
+            marks=nightly,
+        ),
+        pytest.param(5, "partition nodes=1; power_loss node=3 at=35s; restart node=3 at=50s", [3], marks=nightly),
+        pytest.param(
+            3, "partition nodes=3; heal at=35s; power_loss node=3 at=50s; restart node=3 at=65s", [3], marks=nightly
+        ),
+        pytest.param(3, "partition nodes=3; heal at=40s", [], marks=nightly),
         (3, "partition nodes=3; restart_service node=3 process=corosync at=35s; heal at=45s", []),
-        (3, "partition nodes=3; heal at=100s", []),  # The node is fenced, and boots again.
-        (3, "shutdown node=3 reboot=true", []),
+        pytest.param(3, "partition nodes=3; heal at=100s", [], marks=nightly),  # The node is fenced, and boots again.
+        pytest.param(3, "shutdown node=3 reboot=true", [], marks=nightly),
         (3, "restart_service node=3 process=corosync", []),
     ],
 )
 def test_node_is_silent_only_if_its_corosync_stopped_without_a_trace(
-    nodes: int, faults: str, silent: list[int]
+    nodes: int, faults: str, silent: list[int], exhaustive: bool
 ) -> None:
     world = World(*build_scenario(ClusterOptions(nodes=nodes, ha=True, fault=tuple(faults.split("; ")))))
-    world.run_until(160 * SECOND)
+    world.run_until((160 if exhaustive else 80) * SECOND)
     lines = [line for line in iter_log_lines(world.timeline) if line.process == "corosync"]
     found = (node for span, node, _ in read_back(lines, world.epoch_s) if span.state is State.SILENT)
     assert sorted(map(identify, found)) == silent
