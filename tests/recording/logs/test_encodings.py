@@ -6,7 +6,7 @@ import pytest
 
 from tests.explain.reading import EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
 from tests.recording.logs import pasting
-from tests.recording.logs.test_pasted_logs import PASTED
+from tests.recording.logs.pasted_reports import PASTED
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import InputSource
 from totemviz.filetypes.small_text import read_small_text

@@ -3,8 +3,7 @@
 import pytest
 
 from tests.explain.reading import CASES, open_logs
-from tests.recording.logs.pasting import wrap_like_a_mail, wrap_like_a_terminal
-from tests.recording.logs.test_pasted_logs import (
+from tests.recording.logs.pasted_reports import (
     explain_clean_log,
     explain_lines,
     get_incident,
@@ -12,6 +11,7 @@ from tests.recording.logs.test_pasted_logs import (
     list_timed_logs,
     read_clean_lines,
 )
+from tests.recording.logs.pasting import wrap_like_a_mail, wrap_like_a_terminal
 from tests.tiers import mark_all_but
 
 HEADER = "Mar 03 10:15:00 pve2 corosync[1400]:   "

@@ -3,16 +3,23 @@
 import json
 import re
 import textwrap
-from functools import cache
-from pathlib import Path
 from random import Random
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.explain.reading import CASES, CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
+from tests.explain.reading import CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
 from tests.recording.logs import pasting
+from tests.recording.logs.pasted_reports import (
+    PASTED,
+    explain_clean_log,
+    explain_lines,
+    get_incident,
+    list_damage,
+    list_timed_logs,
+    read_clean_lines,
+)
 from tests.tiers import IS_NIGHTLY
 from totemviz.errors import UserError
 from totemviz.events.logcatalog.matcher import match_cut_line
@@ -26,43 +33,11 @@ from totemviz.recording.logs import parser
 from totemviz.recording.logs.lookup import split_line
 from totemviz.report.renderers import render_json
 
-PASTED = Path(__file__).with_name("pasted")
-LOGS = sorted([*SAMPLE_LOGS.glob("*.log"), *CASES.glob("log-*"), PASTED / "full.log"])
 REPAIRABLE = (pasting.wrap_like_a_terminal, pasting.wrap_like_a_mail, pasting.wrap_and_quote)
 
 
 def explain_files(*names):
     return explain(*((PASTED / name).read_bytes() for name in names))
-
-
-def get_incident(report):
-    return report["outcome"]["summary"], report["outcome"]["states_s"]
-
-
-def list_damage(report):
-    """Return the number of damaged lines and the first of them, for each warning."""
-    pattern = re.compile(r": ([\d,]+) [a-z ]+ couldn't be read in full, (?:starting )?at line ([\d,]+)")
-    found = filter(None, map(pattern.search, report["warnings"]))
-    return [tuple(int(number.replace(",", "")) for number in match.groups()) for match in found]
-
-
-def read_clean_lines(path):
-    lines = path.read_text(encoding="utf-8").splitlines()
-    return [line for line in lines if split_line(line).stamp or line.startswith("-- ")][:120]
-
-
-def explain_lines(lines):
-    return explain("\n".join(lines) + "\n")
-
-
-@cache
-def explain_clean_log(path):
-    return explain_lines(read_clean_lines(path))
-
-
-@cache
-def list_timed_logs():
-    return [path for path in LOGS if len(read_clean_lines(path)) > 2]
 
 
 @pytest.mark.slow
