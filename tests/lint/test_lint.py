@@ -15,7 +15,7 @@ from totemviz.lint.timeouts import list_timeouts
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
 from totemviz.report.renderers import render_text
 from totemviz.sim.interventions import CutLinks, CutPower
-from totemviz.sim.scenario import Scenario, StartSpec
+from totemviz.sim.scenario import Scenario, StartSpec, generate_proxmox_conf
 from totemviz.sim.world import World
 from totemviz.units import SECOND, Duration
 
@@ -299,3 +299,14 @@ def test_fault_tolerance_is_calculated_without_a_simulation(nodes: int, monkeypa
     monkeypatch.setattr(fault_tolerance, "simulate_failures", lambda conf: ())
     conf = parse(make_conf_text([1] * nodes), "corosync.conf")
     assert list(fault_tolerance.describe_fault_tolerance(conf)) == snapshot
+
+
+@pytest.mark.parametrize("comment", ["# why", "// why"])
+def test_lines_with_the_same_typo_share_one_error(comment: str) -> None:
+    text = generate_proxmox_conf(2).replace("version: 2", f"version: 2 {comment}")
+    text = text.replace("nodeid: 1", f"nodeid: 1 {comment}")
+    numbers = [number for number, line in enumerate(text.splitlines(), 1) if comment in line]
+    report = build_lint_report(*parse_leniently(text, "corosync.conf"))
+    (error,) = report.sections[0].items
+    assert report.has_errors
+    assert error.text.startswith(f"lines {numbers[0]}, {numbers[1]}: ")

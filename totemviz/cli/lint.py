@@ -37,9 +37,9 @@ def print_lint_report(inputs: Inputs, output_format: str | None) -> int:
     Returns:
         The exit code: 2 if corosync would reject the file or if the file is damaged, and otherwise 0.
     """
-    from totemviz.lint.report import has_errors, lint_inputs
+    from totemviz.lint.report import lint_inputs
 
     report = lint_inputs(inputs)
     print_report(report, output_format)
     is_damaged = bool(report.warnings)
-    return EXIT_BAD_INPUT if has_errors(report) or is_damaged else 0
+    return EXIT_BAD_INPUT if report.has_errors or is_damaged else 0

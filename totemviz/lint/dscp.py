@@ -21,7 +21,9 @@ def find_dscp_errors(conf: CorosyncConf) -> list[ConfError]:
     """Return an error for each `ip_dscp` line that keeps corosync from starting, even if a later line overrides it."""
     hint = f"use 0 to {_MAX_DSCP}, or a class in lowercase, such as af41, cs6, or ef"
     return [
-        ConfError(conf.path, entry.line, f"totem.ip_dscp: {entry.value!r} is not allowed as of corosync 3.1.10; {hint}")
+        ConfError(
+            conf.path, entry.line, f"{entry.value!r} is not allowed as of corosync 3.1.10; {hint}", "totem.ip_dscp"
+        )
         for section in conf.tree.find_sections("totem")
         for entry in section.entries
         if entry.key == "ip_dscp" and not _is_valid(entry.value)

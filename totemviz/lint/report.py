@@ -4,7 +4,6 @@ Each number comes from one of corosync's formulas, and the report shows the calc
 """
 
 import codecs
-import re
 from collections.abc import Iterator, Sequence
 
 import msgspec
@@ -28,13 +27,14 @@ from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report, ReportItem, ReportSection, make_bullet_section
 from totemviz.report.pve_manual import cite_manual
 
+type Finding = dict[str, object]
+"""An error or a warning, as it appears in the JSON output."""
+
 MAX_FORUM_WARNINGS = 4
 """Maximum number of warnings in the abridged report, which is meant for a forum post."""
 TABLE_CLUSTER_SIZES = (3, 5, 8, 12, 16, 20, 24, 32)
 
 _LABEL_WIDTH = 22  # The width of the first column in the tables of timeouts.
-_KEY_SEPARATOR = re.compile(r": (?=[^']*\Z)")
-"""A colon that separates the key from the reason in an error message. A colon in a quoted line doesn't count."""
 _BYTE_ORDER_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _ENCODING_WARNING = (
     "Corosync can't read this file, because it is in UTF-16 or has a byte order mark. Before you copy it to a node, "
@@ -47,13 +47,20 @@ _FRAGMENT_NOTE = (
 _SIMULATION_HINT = "To simulate failures in this cluster, run `totemviz run --conf FILE`."
 
 
+class LintReport(Report, frozen=True, kw_only=True):
+    """A report on corosync.conf files, with the `findings` of its JSON output, and whether any is a fatal error."""
+
+    findings: Sequence[Finding] = ()
+    has_errors: bool = False
+
+
 def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
     """Run all lint rules on a configuration and return their warnings, most severe first."""
     warnings = [*check_general_rules(conf), *check_quorum(conf), *check_links(conf)]
     return sorted(warnings, key=lambda warning: list(LintSeverity).index(warning.severity))
 
 
-def lint_inputs(inputs: Inputs) -> Report:
+def lint_inputs(inputs: Inputs) -> LintReport:
     """Return the report on the corosync.conf files among the inputs. If they differ, each gets its own part.
 
     Raises:
@@ -67,12 +74,7 @@ def lint_inputs(inputs: Inputs) -> Report:
     return msgspec.structs.replace(report, warnings=(*report.warnings, *damage))
 
 
-def has_errors(report: Report) -> bool:
-    """Return whether a report from `lint_inputs` says that corosync would reject a file."""
-    return any(finding["kind"] == "refused" for finding in report.json_fields["findings"])
-
-
-def _lint_text(text: str, source: InputSource) -> Report:
+def _lint_text(text: str, source: InputSource) -> LintReport:
     try:
         report = build_lint_report(*parse_leniently(text, source.name))
     except StrayLineError as error:
@@ -80,32 +82,34 @@ def _lint_text(text: str, source: InputSource) -> Report:
         if not is_quoted_part:
             raise
         fields = {"headline": _FRAGMENT_NOTE, "findings": []}
-        return Report(headline=_FRAGMENT_NOTE, sections=(), json_fields=fields, warnings=(str(error),))
+        return LintReport(headline=_FRAGMENT_NOTE, sections=(), json_fields=fields, warnings=(str(error),))
     if source.first_block.startswith(_BYTE_ORDER_MARKS):
         return msgspec.structs.replace(report, warnings=(f"{source.name}: {_ENCODING_WARNING}",))
     return report
 
 
-def _combine_reports(reports: dict[InputSource, Report]) -> Report:
+def _combine_reports(reports: dict[InputSource, LintReport]) -> LintReport:
     """Return one report that has the reports on several files, starting with those that have errors."""
     headlines = []
     sections: list[ReportSection] = []
     findings = []
-    for source, report in sorted(reports.items(), key=lambda pair: not has_errors(pair[1])):
+    for source, report in sorted(reports.items(), key=lambda pair: not pair[1].has_errors):
         name = source.name
         headlines.append(f"{name}: {report.headline}")
         sections += (msgspec.structs.replace(part, title=f"{name}: {part.title}") for part in report.sections)
-        findings += [{**finding, "file": name} for finding in report.json_fields["findings"]]
+        findings += [{**finding, "file": name} for finding in report.findings]
     headline = " ".join(headlines)
-    return Report(
+    return LintReport(
         headline=headline,
         sections=tuple(sections),
         json_fields={"headline": headline, "findings": findings},
         warnings=tuple(warning for report in reports.values() for warning in report.warnings),
+        findings=findings,
+        has_errors=any(report.has_errors for report in reports.values()),
     )
 
 
-def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> Report:
+def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> LintReport:
     """Build the report on a corosync.conf.
 
     Args:
@@ -135,6 +139,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
     if not errors:
         sections.append(make_bullet_section("Try it", [_SIMULATION_HINT]))
 
+    findings = _list_findings(errors, warnings)
     votes = calculate_votes(conf)
     timeouts = list(list_timeouts(conf))
     recovery_times_ms = {
@@ -142,7 +147,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         for coefficient_ms in DEFAULT_TOKEN_COEFFICIENTS_MS
     }
     sections += _iter_detail_sections(conf, votes, timeouts, recovery_times_ms)
-    return Report(
+    return LintReport(
         headline=headline,
         sections=tuple(sections),
         short_sections=(
@@ -151,7 +156,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         ),
         json_fields={
             "headline": headline,
-            "findings": _list_findings(errors, warnings),
+            "findings": findings,
             "verdicts": verdicts,
             "timeouts_ms": {timeout.name: timeout.value_ms for timeout in timeouts},
             "dead_node_out_ms": conf.totem.failure_detection_ms,
@@ -159,6 +164,8 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
             "quorum": msgspec.to_builtins(votes),
         },
         host_names=tuple(node.name for node in conf.nodes),
+        findings=findings,
+        has_errors=bool(errors),
     )
 
 
@@ -183,11 +190,11 @@ def _make_recommendation(warning: LintWarning) -> ReportItem:
     return ReportItem(text, f"{warning.severity}:")
 
 
-def _make_finding(kind: str, place: str, text: str) -> dict[str, object]:
+def _make_finding(kind: str, place: str, text: str) -> Finding:
     return {"kind": kind, "nodes": [], "at": place, "text": text}
 
 
-def _list_findings(errors: Sequence[ConfError], warnings: Sequence[LintWarning]) -> list[dict[str, object]]:
+def _list_findings(errors: Sequence[ConfError], warnings: Sequence[LintWarning]) -> list[Finding]:
     """Return the errors and the warnings as they appear in the JSON output."""
     findings = [_make_finding("refused", f"line {error.line}", error.message) for error in errors]
     for warning in warnings:
@@ -224,26 +231,21 @@ def _make_edit_section(conf: CorosyncConf, *, has_errors: bool) -> ReportSection
     return ReportSection("Before you edit the file", (ReportItem(f"{risk} {reference}"),))
 
 
-def _extract_reason(error: ConfError) -> str:
-    *_, reason = _KEY_SEPARATOR.split(error.message)
-    return reason
-
-
 def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
     """Yield one message for each distinct error, listing all lines on which it occurs."""
-    by_reason = group_by(errors, _extract_reason)
+    by_reason = group_by(errors, lambda error: error.reason)
     for reason, group in by_reason.items():
-        if len(group) == 1:
-            yield f"line {group[0].line}: {group[0].message}"
-        else:
-            yield f"lines {', '.join(str(error.line) for error in group)}: {reason}"
+        lines = sorted(error.line for error in group)
+        has_one_subject = len({error.subject for error in group}) == 1
+        message = group[0].message if has_one_subject else reason
+        yield f"{'line' if len(lines) == 1 else 'lines'} {', '.join(map(str, lines))}: {message}"
 
 
 def _iter_detail_sections(
     conf: CorosyncConf, votes: VoteSummary, timeouts: list[Timeout], recovery_times_ms: dict[int, dict[int, int]]
 ) -> Iterator[ReportSection]:
     """Yield the sections that follow the advice. `recovery_times_ms` is keyed by coefficient, then by node count."""
-    ignored_lines = ("line " + warning.removeprefix(f"{conf.path}:") for warning in conf.warnings)
+    ignored_lines = (f"line {warning.line}: {warning.message}" for warning in conf.warnings)
     yield make_bullet_section("Lines that corosync ignores or might misread", ignored_lines)
     yield ReportSection("Overview", table=tuple(_format_overview(conf)))
     yield ReportSection("Links", table=tuple(_format_link_table(conf)))

@@ -14,6 +14,7 @@ from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_prog
 from totemviz.filetypes.detection import FileType
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump, parse
+from totemviz.protocols.corosync.conf_parser import ConfWarning
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.conf_match import compare_with_logs
 from totemviz.recording.logs.hosts import Logs, read_logs
@@ -54,9 +55,7 @@ class Inputs:
         warnings = [warning for sources in self.sources.values() for source in sources for warning in source.warnings]
         loaded = vars(self)  # Accessing a cached property itself would read the files.
         if conf := loaded.get("conf"):
-            for text in conf.warnings:
-                place, _, message = text.partition(": ")
-                warnings.append(InputWarning(place, message, is_damage=False))
+            warnings += (InputWarning(warning.place, warning.message, is_damage=False) for warning in conf.warnings)
         if merged := loaded.get("merged"):
             warnings += merged.warnings
         return list(dict.fromkeys(warnings))
@@ -87,8 +86,12 @@ class Inputs:
         newest = max(confs, key=lambda conf: conf.config_version)
         warnings = [warning for conf in confs for warning in conf.warnings]
         warnings += (
-            f"{conf.path}: This file (config_version {conf.config_version}) wasn't used. It differs from "
-            f"{newest.path} (config_version {newest.config_version})."
+            ConfWarning(
+                conf.path,
+                0,
+                f"This file (config_version {conf.config_version}) wasn't used. It differs from "
+                f"{newest.path} (config_version {newest.config_version}).",
+            )
             for conf in confs
             if dump(conf) != dump(newest)
         )

@@ -86,19 +86,19 @@ def test_transport_defaults_to_knet_and_sections_may_repeat() -> None:
 def test_duplicate_key_uses_last_value_and_warns() -> None:
     conf = parse(TWO_NODE_CONF.replace("token: 3000", "token: 3000\n    token: 5000"), "c")
     assert conf.totem.token_ms == 5000
-    assert conf.warnings == ("c:4: totem.token overrides the same key on line 3",)
+    assert tuple(map(str, conf.warnings)) == ("c:4: totem.token overrides the same key on line 3",)
 
 
 def test_unknown_keys_are_kept_and_listed() -> None:
     conf = parse(TWO_NODE_CONF.replace("token: 3000", "tokn: 3000") + "resources {\n    memory_used: x\n}\n", "c")
-    assert conf.warnings == ("c:3: unknown key totem.tokn; corosync ignores it",)
+    assert tuple(map(str, conf.warnings)) == ("c:3: unknown key totem.tokn; corosync ignores it",)
     assert "tokn: 3000" in dump(conf)
     assert "memory_used: x" in dump(conf)
 
 
 def test_top_level_keys_and_unknown_sections_are_ignored() -> None:
     conf = parse("token: 9\nto tem {\n}\n" + TWO_NODE_CONF, "c")
-    assert conf.warnings == (
+    assert tuple(map(str, conf.warnings)) == (
         "c:1: key token is outside a section, so corosync ignores it",
         "c:2: unknown section to tem; corosync ignores it",
     )
@@ -111,7 +111,7 @@ def test_top_level_keys_and_unknown_sections_are_ignored() -> None:
 )
 def test_unrecognized_switch_value_warns_about_fallback(key: str, value: str, taken_as: str) -> None:
     conf = parse(TWO_NODE_CONF.replace("token: 3000", f"{key}: {value}"), "c")
-    (warning,) = conf.warnings
+    (warning,) = map(str, conf.warnings)
     assert warning.startswith(f"c:3: totem.{key}: '{value}' is not ")
     assert warning.endswith(f"corosync treats it as {taken_as}")
     assert not conf.encrypted
@@ -120,7 +120,7 @@ def test_unrecognized_switch_value_warns_about_fallback(key: str, value: str, ta
 def test_second_nodelist_overrides_nodes_by_position() -> None:
     conf = parse(TWO_NODE_CONF + "nodelist {\n    node {\n        nodeid: 7\n        quorum_votes: 3\n    }\n}\n", "c")
     assert [(node.nodeid, node.votes, node.addresses) for node in conf.nodes] == [(7, 3, ("a",)), (2, 1, ("b",))]
-    assert conf.warnings[-1] == "c:19: a second nodelist overrides keys of the node on line 6"
+    assert str(conf.warnings[-1]) == "c:19: a second nodelist overrides keys of the node on line 6"
     assert parse(dump(conf), "c").nodes[0].nodeid == 7
 
 

@@ -21,6 +21,7 @@ from totemviz.protocols.corosync.conf_parser import (
     ConfEntry,
     ConfError,
     ConfSection,
+    ConfWarning,
     ErrorCollector,
     StrayLineError,
     describe_common_typo,
@@ -78,7 +79,7 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         path: The name of the file, for messages.
         links: The numbers X of the `ringX_addr` keys that are in use.
         totem: The effective Totem settings, including the derived timeouts.
-        warnings: Complete messages in the form `FILE:LINE: text`.
+        warnings: What corosync ignores or might misread.
         tree: The parsed file.
         has_quorum: Whether a quorum provider is configured. Without one, corosync still runs, and every partition
             behaves as if it were quorate.
@@ -96,7 +97,7 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
     totem: TotemConfig
     quorum: QuorumOptions
     encrypted: bool
-    warnings: tuple[str, ...]
+    warnings: tuple[ConfWarning, ...]
     tree: ConfSection
     has_quorum: bool = True
 
@@ -195,7 +196,7 @@ def parse(text: str, path: str, errors: list[ConfError] | None = None) -> Corosy
         if not typo_hint:
             raise error from None
         problem, _, _ = error.message.partition("; ")
-        raise type(error)(path, error.line, f"{problem}: {typo_hint}") from None
+        raise type(error)(path, error.line, typo_hint, subject=problem) from None
 
 
 def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError, ...]]:
@@ -308,7 +309,7 @@ class _ConfValidator:
             is_fatal, text = check_value(entry.value, rules[entry.key])
             text = text or describe_common_typo(entry.value)
             if is_fatal:
-                self.errors.fail(entry, f"{path}.{entry.key}: {text}")
+                self.errors.fail(entry, text, subject=f"{path}.{entry.key}")
             if text:
                 self.errors.warn(entry, f"{path}.{entry.key}: {text}")
         elif path in ALLOWED_KEYS and entry.key not in ALLOWED_KEYS[path]:
@@ -370,7 +371,7 @@ class _ConfValidator:
         for entry in node.entries:
             if _OUT_OF_RANGE_RING_KEY.match(entry.key):
                 problem = f"corosync supports only {LINKS_MAX} links"
-                self.errors.fail(entry, f"{entry.key}: {problem}; use ring0_addr to ring7_addr")
+                self.errors.fail(entry, f"{problem}; use ring0_addr to ring7_addr", subject=entry.key)
         if not links:
             self.errors.fail(node, f"{_describe_node(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
         if missing_links := sorted(all_links - {*links}):
@@ -446,7 +447,7 @@ class _ConfValidator:
                 label = f"{entry.key}: {entry.value!r}"
                 self.errors.fail(entry, f"{label} isn't a valid address; write an IP address or a host name")
             if "/" in entry.value:
-                self.errors.fail(entry, f"{label}: remove the / and the prefix length from the address")
+                self.errors.fail(entry, "remove the / and the prefix length from the address", subject=label)
             if version := _ip_version(entry.value):
                 if allowed and version != allowed:
                     self.errors.add_error(entry, f"{label} isn't an IPv{allowed} address; see totem.ip_version")

@@ -8,7 +8,7 @@ interprets the keys.
 import re
 from collections.abc import Iterator
 from operator import itemgetter
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 import msgspec
 
@@ -46,14 +46,38 @@ class ConfError(UserError):
     Args:
         file: The name of the file.
         line: The line number, from 1.
-        message: The problem and its fix, separated by a semicolon. Unprintable characters are escaped.
+        reason: The problem and its fix, separated by a semicolon.
+        subject: What the reason applies to, such as a key, or "". Several errors can share a reason.
+
+    Attributes:
+        message: The subject and the reason. Unprintable characters are escaped.
     """
 
-    def __init__(self, file: str, line: int, message: str) -> None:
-        message = "".join(letter if letter.isprintable() else f"\\x{ord(letter):02x}" for letter in message)
-        super().__init__(f"{file}:{line}: {message}")
+    def __init__(self, file: str, line: int, reason: str, subject: str = "") -> None:
         self.line = line
-        self.message = message
+        self.reason = _escape_unprintable(reason)
+        self.subject = _escape_unprintable(subject)
+        self.message = f"{self.subject}: {self.reason}" if subject else self.reason
+        super().__init__(f"{file}:{line}: {self.message}")
+
+
+def _escape_unprintable(text: str) -> str:
+    return "".join(letter if letter.isprintable() else f"\\x{ord(letter):02x}" for letter in text)
+
+
+class ConfWarning(NamedTuple):
+    """Something that corosync accepts, but handles in an unexpected way. A `line` of 0 means the whole file."""
+
+    file: str
+    line: int
+    message: str
+
+    @property
+    def place(self) -> str:
+        return f"{self.file}:{self.line}" if self.line else self.file
+
+    def __str__(self) -> str:
+        return f"{self.place}: {self.message}"
 
 
 class StrayLineError(ConfError):
@@ -70,17 +94,17 @@ class ErrorCollector:
         errors: The list to which `add_error` appends. If it is None, `add_error` raises the error instead.
 
     Attributes:
-        warnings: The warnings so far, in the form `FILE:LINE: text`.
+        warnings: The warnings so far.
     """
 
     def __init__(self, path: str, errors: list[ConfError] | None = None) -> None:
-        self.warnings: list[str] = []
+        self.warnings: list[ConfWarning] = []
         self._path = path
         self._errors = errors
 
-    def fail(self, location: ConfEntry | ConfSection | None, message: str) -> NoReturn:
+    def fail(self, location: ConfEntry | ConfSection | None, reason: str, subject: str = "") -> NoReturn:
         """Raise `ConfError` for an unrecoverable error at `location`, or at line 1 if it is None."""
-        raise ConfError(self._path, location.line if location else 1, message)
+        raise ConfError(self._path, location.line if location else 1, reason, subject)
 
     def add_error(self, location: ConfEntry | ConfSection | None, message: str) -> None:
         """Record a recoverable error, or raise it as `ConfError` if errors aren't being collected.
@@ -94,7 +118,7 @@ class ErrorCollector:
 
     def warn(self, location: ConfEntry | ConfSection, message: str) -> None:
         """Record a warning about something that corosync accepts, but handles in an unexpected way."""
-        self.warnings.append(f"{self._path}:{location.line}: {message}")
+        self.warnings.append(ConfWarning(self._path, location.line, message))
 
 
 class ConfEntry(msgspec.Struct, frozen=True):
