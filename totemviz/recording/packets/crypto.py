@@ -8,7 +8,7 @@ until the HMAC matches.
 The key never leaves this module. No event, title, or message contains any part of it.
 """
 
-import hashlib
+import hmac
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import product
@@ -22,8 +22,6 @@ CIPHER_KEY_SIZES = {"aes256": 32, "aes192": 24, "aes128": 16, "none": 0}
 """The AES key size of each cipher, in bytes."""
 
 _AES_BLOCK_SIZE = 16
-_HMAC_INNER_PAD = 0x36  # The pads are defined in RFC 2104.
-_HMAC_OUTER_PAD = 0x5C
 
 
 def create_decryptor(key: bytes) -> Callable[[bytes], bytes]:
@@ -49,37 +47,26 @@ class _CipherSuite:
         self._key = key
         self._cipher = cipher
         self._encrypts = CIPHER_KEY_SIZES[cipher] > 0
-        self._hash = getattr(hashlib, digest)
+        self._digest = digest
         self._signature_size = HASH_SIZES[digest]
-        block_size = self._hash().block_size
-        secret = key if len(key) <= block_size else self._hash(key).digest()
-        secret = secret.ljust(block_size, b"\0")
-        self._inner_padded_key = bytes(byte ^ _HMAC_INNER_PAD for byte in secret)
-        self._outer_padded_key = bytes(byte ^ _HMAC_OUTER_PAD for byte in secret)
 
     def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
-        """Return the knet packet in a datagram, or None if the datagram doesn't match this suite.
-
-        The HMAC is computed directly, because the `hmac` module would dominate the run time.
-        """
+        """Return the knet packet in a datagram, or None if the datagram doesn't match this suite."""
         signed = datagram[: -self._signature_size]
-        inner_digest = self._hash(self._inner_padded_key + signed).digest()
-        signature = self._hash(self._outer_padded_key + inner_digest).digest()
-        if signature != datagram[-self._signature_size :]:
+        # Unrelated traffic is tried with every suite, and most of it can be ruled out without an HMAC.
+        is_plausible = len(signed) % _AES_BLOCK_SIZE == 0 if self._encrypts else is_knet_packet(signed)
+        if not is_plausible or hmac.digest(self._key, signed, self._digest) != datagram[-self._signature_size :]:
             return None
-        packet = self._decrypt(datagram) if self._encrypts else signed
+        packet = self._decrypt(signed) if self._encrypts else signed
         return packet if is_knet_packet(packet) else None
 
-    def _decrypt(self, datagram: bytes) -> bytes:
-        """Decrypt a verified datagram, and strip the salt and the padding. Return empty bytes if it is invalid.
+    def _decrypt(self, ciphertext: bytes) -> bytes:
+        """Decrypt whole blocks, and strip the salt and the padding. Return empty bytes if it is invalid.
 
         The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
         only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
         """
-        has_whole_blocks = (len(datagram) - self._signature_size) % _AES_BLOCK_SIZE == 0
-        if not has_whole_blocks:
-            return b""
-        plaintext = self._decryptor(datagram[: -self._signature_size])
+        plaintext = self._decryptor(ciphertext)
         if not plaintext:
             return b""
         padding_size = plaintext[-1]
