@@ -40,41 +40,53 @@ def create_decryptor(key: bytes) -> Callable[[bytes], bytes]:
     return Cipher(algorithms.AES(key), modes.CBC(bytes(_AES_BLOCK_SIZE))).decryptor().update
 
 
-class _CipherSuite:
-    """One combination of a key, a hash, and a cipher."""
+class _Cipher:
+    """One combination of a key and a cipher."""
 
-    def __init__(self, key: bytes, digest: str, cipher: str) -> None:
-        self._key = key
-        self._cipher = cipher
-        self._encrypts = CIPHER_KEY_SIZES[cipher] > 0
-        self._digest = digest
-        self._signature_size = HASH_SIZES[digest]
+    def __init__(self, key: bytes, name: str) -> None:
+        self._aes_key = key[: CIPHER_KEY_SIZES[name]]
 
-    def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
-        """Return the knet packet in a datagram, or None if the datagram doesn't match this suite."""
-        signed = datagram[: -self._signature_size]
-        # Unrelated traffic is tried with every suite, and most of it can be ruled out without an HMAC.
-        is_plausible = len(signed) % _AES_BLOCK_SIZE == 0 if self._encrypts else is_knet_packet(signed)
-        if not is_plausible or hmac.digest(self._key, signed, self._digest) != datagram[-self._signature_size :]:
-            return None
-        packet = self._decrypt(signed) if self._encrypts else signed
-        return packet if is_knet_packet(packet) else None
-
-    def _decrypt(self, ciphertext: bytes) -> bytes:
-        """Decrypt whole blocks, and strip the salt and the padding. Return empty bytes if it is invalid.
+    def decrypt(self, ciphertext: bytes) -> bytes:
+        """Decrypt a verified packet, and strip the salt and the padding. Return empty bytes if it is invalid.
 
         The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
         only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
         """
-        plaintext = self._decryptor(ciphertext)
-        if not plaintext:
+        if not self._aes_key:
+            return ciphertext
+        if not ciphertext or len(ciphertext) % _AES_BLOCK_SIZE:
             return b""
+        plaintext = self._decryptor(ciphertext)
         padding_size = plaintext[-1]
         return plaintext[_AES_BLOCK_SIZE:-padding_size]
 
     @cached_property
     def _decryptor(self) -> Callable[[bytes], bytes]:
-        return create_decryptor(self._key[: CIPHER_KEY_SIZES[self._cipher]])
+        return create_decryptor(self._aes_key)
+
+
+class _CipherSuite:
+    """One combination of a key and a hash, with all ciphers."""
+
+    def __init__(self, key: bytes, digest: str) -> None:
+        self._key = key
+        self._digest = digest
+        self._signature_size = HASH_SIZES[digest]
+        self._ciphers = [_Cipher(key, name) for name in CIPHER_KEY_SIZES]
+
+    def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
+        """Return the knet packet in a datagram, or None if the datagram doesn't match this suite."""
+        signed = datagram[: -self._signature_size]
+        # Unrelated traffic is tried with every suite, and most of it can be ruled out without an HMAC.
+        is_plausible = len(signed) % _AES_BLOCK_SIZE == 0 or is_knet_packet(signed)
+        if not is_plausible or hmac.digest(self._key, signed, self._digest) != datagram[-self._signature_size :]:
+            return None
+        for index, cipher in enumerate(self._ciphers):
+            if is_knet_packet(packet := cipher.decrypt(signed)):
+                if index > 0:  # The next datagram probably uses the same cipher.
+                    self._ciphers.insert(0, self._ciphers.pop(index))
+                return packet
+        return None
 
 
 class Keyring:
@@ -85,11 +97,7 @@ class Keyring:
     """
 
     def __init__(self, keys: Sequence[bytes]) -> None:
-        self._suites = [
-            _CipherSuite(key[:MAX_KEY_BYTES], digest, cipher)
-            for digest, cipher in product(HASH_SIZES, CIPHER_KEY_SIZES)
-            for key in keys
-        ]
+        self._suites = [_CipherSuite(key[:MAX_KEY_BYTES], digest) for digest, key in product(HASH_SIZES, keys)]
 
     @classmethod
     def load(cls, paths: Sequence[Path | str]) -> Keyring:
