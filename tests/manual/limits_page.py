@@ -9,11 +9,12 @@ from totemviz.activities.puzzles import attack, level, solver
 from totemviz.api import repeated_runs
 from totemviz.cli import svg_export
 from totemviz.cli.dial import dial as dial_command
-from totemviz.fileio import input_streams, strict_toml
+from totemviz.fileio import input_limits, input_streams, strict_toml
 from totemviz.filetypes import detection, small_text
 from totemviz.model.state.queries import settling
-from totemviz.recording import input_files
+from totemviz.recording import capture_probe
 from totemviz.recording.logs import hosts, line_reader
+from totemviz.recording.packets import unreadable_packets
 from totemviz.session import branches
 from totemviz.session.runs import reruns
 from totemviz.session.storage import autosave, share_strings
@@ -25,8 +26,8 @@ from totemviz.tui.workspace import playback
 from totemviz.units import SECOND
 
 INTRODUCTION = (
-    "This page lists the limits that totemviz sets on size and duration. Logs and packet captures can have any size "
-    "that fits in memory. For the limits of a real cluster, see [the questions about `/etc/pve`]"
+    "This page lists the limits that totemviz sets on size and duration. "
+    "For the limits of a real cluster, see [the questions about `/etc/pve`]"
     "(../guides/faq-pmxcfs.md#what-are-the-size-limits). For what the simulator doesn't model, see "
     "[Limitations](../accuracy/index.md#limitations)."
 )
@@ -58,14 +59,29 @@ _FSYNC_WAIT_NS = max(settling._MAX_FSYNC_WAITS_NS.values())
 LIMITS_BY_SECTION = {
     "Input files": (
         ("The start of a file, from which its type is detected", format_size(input_streams.START_BYTES)),
-        ("All files in one archive, after extraction", format_size(input_files.MAX_EXTRACTED_BYTES)),
+        (
+            "All logs, captures, and event exports together, after decompression. This also applies to pipes, and to "
+            "all files in archives.",
+            format_size(input_limits.MAX_INPUT_BYTES),
+        ),
+        (
+            f"The same, if they are compressed with bzip2, or expand {input_limits.MAX_COMPRESSION_RATIO}-fold or more",
+            format_size(input_limits.MAX_HIGHLY_COMPRESSED_BYTES),
+        ),
+        ("Packets before the first corosync packet in a capture", capture_probe.MAX_LEADING_FRAMES),
+        ("UDP packets among those, including ones that no key decrypts", capture_probe.MAX_LEADING_DATAGRAMS),
+        ("Unreadable packets in a row. The rest of the capture is ignored.", unreadable_packets.MAX_UNREADABLE_RUN),
+        (
+            "Text without a log message in a log, or blank lines in an event export, in a row",
+            f"{input_limits.MAX_FILLER_LINES:,} lines or {input_limits.MAX_FILLER_CHARS:,} characters",
+        ),
         ("A zip archive that is read from a pipe", format_size(small_text.MAX_SMALL_FILE_BYTES)),
         ("A `corosync.conf`, or your code for the exercises", format_size(small_text.MAX_SMALL_FILE_BYTES)),
         ("A lesson, a level, a dial, or the settings", format_size(strict_toml.MAX_TOML_BYTES)),
         ("An authkey. The rest is ignored, as in corosync.", format_size(detection.MAX_KEY_BYTES)),
         ("Nodes in the logs", hosts.MAX_NODES),
         ("A message in a log. The rest is ignored.", f"{line_reader.MAX_MESSAGE_LENGTH:,} characters"),
-        ("A line in a log. A longer line is split.", f"{line_reader.MAX_LINE_LENGTH:,} characters"),
+        ("A line in a log", f"{line_reader.MAX_LINE_LENGTH:,} characters"),
         ("An event in an exported timeline", f"{input_streams._MAX_LINE_LENGTH:,} characters"),
     ),
     "Simulations": (

@@ -2,6 +2,7 @@
 
 import json
 import struct
+from collections import Counter
 from functools import cache
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from tests.commands import run_totemviz
 from tests.recording.capture_files import (
     IPV6,
     PACKET,
+    PORT,
     build_pcapng_block,
     build_udp_packet,
     read_frames,
@@ -21,7 +23,7 @@ from tests.recording.capture_files import (
 )
 from tests.recording.recordings import SHIPPED
 from totemviz.recording.packets.pcap import Capture
-from totemviz.recording.packets.udp_extraction import Obstacle
+from totemviz.recording.packets.unreadable_packets import Obstacle
 
 CLEAN = SHIPPED / "one-write" / "pve1.pcap.gz"
 KEY = SHIPPED / "one-write" / "authkey"
@@ -168,5 +170,11 @@ def test_each_frame_is_understood_irrelevant_or_unreadable(tmp_path: Path) -> No
     }
     capture = Capture(write_frames(tmp_path / "a", enumerate(frames)))
     assert [datagram.frame for datagram in capture.iter_datagrams()] == [1]
-    expected = {number: obstacle for number, obstacle in enumerate(frames.values(), 1) if obstacle}
-    assert {number: packet.obstacle for number, packet in capture.unreadable.items()} == expected
+    assert Counter(filter(None, frames.values())) == {Obstacle.TRUNCATED: 5, Obstacle.DAMAGED: 1}
+    groups = {key: (group.first.frame, group.count) for key, group in capture.unreadable.groups.items()}
+    # The groups are by obstacle and port. Only the first two truncated frames still have their port.
+    assert groups == {
+        (Obstacle.TRUNCATED, PORT): (5, 2),
+        (Obstacle.TRUNCATED, 0): (7, 3),
+        (Obstacle.DAMAGED, 0): (10, 1),
+    }

@@ -182,12 +182,18 @@ def test_random_file_raises_only_capture_error(
 
 
 @given(st.lists(st.binary(max_size=80), max_size=5), st.sampled_from([0, 1, 101, 113, 276, 999]))
-def test_random_frames_raise_no_error(
+def test_random_frames_are_all_read_and_counted_at_most_once(
     tmp_path_factory: pytest.TempPathFactory, frames: list[bytes], link_type: int
 ) -> None:
     prefix = b"\x45\0\0\x20\0\0\0\0\x40\x11" if link_type == 101 else b""
     path = tmp_path_factory.getbasetemp() / "frames"
-    read_payloads(write_frames(path, [(1, prefix + frame) for frame in frames], link_type))
+    capture = Capture(write_frames(path, [(1, prefix + frame) for frame in frames], link_type))
+    datagrams = list(capture.iter_datagrams())
+    unreadable_count = sum(group.count for group in capture.unreadable.groups.values())
+    assert (capture.frames, capture.warnings) == (len(frames), [])
+    assert len(datagrams) + unreadable_count <= len(frames)
+    if link_type == 999:
+        assert unreadable_count == len(frames)
 
 
 @given(st.permutations(range(5)), st.integers(0, 4))

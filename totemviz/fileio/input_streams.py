@@ -2,6 +2,7 @@
 
 import io
 import os
+import re
 import stat
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
@@ -12,25 +13,31 @@ from typing import Any, NamedTuple
 import webencodings
 
 from totemviz.errors import UserError
+from totemviz.fileio.input_limits import SizeMeter, limit_filler
+from totemviz.fileio.pipes import PipeReader, StoredPipe
 
 STDIN = "-"
 _STDIN_FD = 0
 
-_MODULE_BY_MAGIC = {
-    b"\x1f\x8b": "gzip",
-    b"BZh": "bz2",
-    b"\xfd7zXZ\x00": "lzma",
-    b"(\xb5/\xfd": "compression.zstd",
+_BZIP2_MAGIC = b"BZh"
+_XZ_MAGIC = b"\xfd7zXZ\x00"
+_COMPRESSION_BY_MAGIC = {
+    b"\x1f\x8b": ("gzip", "gzip"),
+    _BZIP2_MAGIC: ("bzip2", "bz2"),
+    _XZ_MAGIC: ("xz", "lzma"),
+    b"(\xb5/\xfd": ("Zstandard", "compression.zstd"),
 }
-"""The module of the standard library that opens each compressed format."""
+"""The name of each compressed format, and the module of the standard library that opens it."""
 _DAMAGE_MESSAGE = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."
 
 START_BYTES = 64 * 1024
 """The size of the start of a file, from which its type is detected."""
 _BUFFER_BYTES = 64 * 1024
 _MAX_READ_BYTES = 1024 * 1024
+_MAX_KEPT_BYTES = 128 * 1024 * 1024
 # No event is this long. The limit keeps a decompression bomb from using all memory.
 _MAX_LINE_LENGTH = 128 * 1024 * 1024
+_NONBLANK = re.compile(r"\S")
 
 
 def is_literal_text_argument(argument: str) -> bool:
@@ -82,28 +89,30 @@ class _DecompressingReader(io.RawIOBase):
             data = self._file.read1(len(buffer))
         except Exception as error:  # Each format has its own exception types.
             is_system_error = isinstance(error, OSError) and error.errno is not None
-            if is_system_error:
+            if is_system_error or isinstance(error, UserError):
                 raise
             raise DecompressionError(f"{self._name}: {_DAMAGE_MESSAGE}") from None
         buffer[: len(data)] = data
         return len(data)
 
 
-class _PrefixedReader(io.RawIOBase):
-    """A raw stream that returns the bytes already read from a pipe, followed by the rest of the pipe."""
+def _decompress(file: io.BufferedReader[Any], name: str) -> io.BufferedReader[Any]:
+    """Return the decompressed content of a stream, or the stream itself if it isn't compressed.
 
-    def __init__(self, start: bytes, rest: io.BufferedReader[Any]) -> None:
-        self._start = io.BytesIO(start)
-        self._rest = rest
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        """Read the available bytes into `buffer` and return their number."""
-        data = self._start.read(len(buffer)) or self._rest.read1(len(buffer))
-        buffer[: len(data)] = data
-        return len(data)
+    Raises:
+        UserError: Python was built without the library for the format.
+    """
+    for magic, (format_name, module_name) in _COMPRESSION_BY_MAGIC.items():
+        if not file.peek().startswith(magic):
+            continue
+        try:
+            module = import_module(module_name)  # Few inputs need these imports.
+        except ImportError:
+            file.close()
+            problem = f"The file is compressed with {format_name}, but this Python was built without {format_name}."
+            raise UserError(f"{name}: {problem} Decompress the file first.") from None
+        return io.BufferedReader(_DecompressingReader(module.open(file), name), _BUFFER_BYTES)
+    return file
 
 
 def decode_text(content: bytes, errors: str = "replace") -> str:
@@ -129,8 +138,8 @@ class InputSource:
     """An input file, pipe, or byte string that is decompressed as it is read.
 
     Read it through `iter_text`, `file`, or `peek`. It is opened on first use, and closed at the end of a `with`
-    statement. A regular file can be read again after it is closed. Reading can raise `OSError` or `DecompressionError`.
-    The constructor raises `OSError` if the path doesn't exist.
+    statement. It can then be read again, even if it is a pipe. Reading can raise `OSError` or `UserError`, such as
+    `DecompressionError`. The constructor raises `OSError` if the path doesn't exist.
 
     Args:
         path: The path, or `STDIN` for standard input. It isn't opened if `content` is given.
@@ -139,7 +148,7 @@ class InputSource:
         content: The bytes of an in-memory input, or None to read `path`.
 
     Attributes:
-        size: The size in bytes before decompression, or 0 for a pipe.
+        size: The size in bytes of the file or of `content`, or 0 for a pipe.
         progress: A callback that `report_progress` calls with the number of newly read bytes.
         reported_bytes: The total number of bytes that were reported to `progress`.
         warnings: The damage that was found while this input was read as text or unpacked.
@@ -157,7 +166,7 @@ class InputSource:
             status = os.fstat(_STDIN_FD) if path == STDIN else os.stat(path)
             self.size = status.st_size if stat.S_ISREG(status.st_mode) else 0
             self.mtime_s = mtime_s or status.st_mtime
-        self._raw: io.FileIO | io.BytesIO | None = None
+        self._raw: io.FileIO | io.BytesIO | PipeReader | None = None
         self.reported_bytes = 0
         self.warnings: list[InputWarning] = []
 
@@ -166,19 +175,31 @@ class InputSource:
         """Return `source` if it is already an `InputSource`. Otherwise, create one for the path."""
         return source if isinstance(source, InputSource) else cls(source)
 
+    def copy(self) -> InputSource:
+        """Return a source for a separate pass over the same content, with its own progress and warnings."""
+        other = InputSource(self.path, self.name, self.mtime_s, self.content)
+        other._pipe = self._pipe
+        return other
+
     @cached_property
-    def file(self) -> io.BufferedReader[Any]:
-        """The decompressed content as a binary stream, which is opened on first access."""
+    def _pipe(self) -> StoredPipe | None:
+        """The opened pipe, or None if the input can simply be opened again."""
+        if self.content is not None or (self.size and self.path != STDIN):
+            return None
+        return StoredPipe(io.FileIO(os.dup(_STDIN_FD) if self.path == STDIN else self.path), self.name)
+
+    def _open_stored(self) -> io.BufferedReader[Any]:
+        """Open the input without decompressing it."""
         if self.content is not None:
             self._raw = io.BytesIO(self.content)
         else:
-            self._raw = io.FileIO(os.dup(_STDIN_FD) if self.path == STDIN else self.path)
-        file: io.BufferedReader[Any] = io.BufferedReader(self._raw, _BUFFER_BYTES)
-        for magic, module_name in _MODULE_BY_MAGIC.items():
-            if file.peek().startswith(magic):
-                decompressed = import_module(module_name).open(file)  # Few inputs need these imports.
-                return io.BufferedReader(_DecompressingReader(decompressed, self.name), _BUFFER_BYTES)
-        return file
+            self._raw = PipeReader(self._pipe) if self._pipe else io.FileIO(self.path)
+        return io.BufferedReader(self._raw, _BUFFER_BYTES)
+
+    @cached_property
+    def file(self) -> io.BufferedReader[Any]:
+        """The decompressed content as a binary stream, which is opened on first access."""
+        return _decompress(self._open_stored(), self.name)
 
     def __enter__(self) -> InputSource:
         return self
@@ -200,12 +221,43 @@ class InputSource:
         except DecompressionError:
             if not start:  # Otherwise, the reader of the file reports the damage when it gets there.
                 self.record_decompression_error()
-        is_regular_file = self.size > 0 and self.path != STDIN
-        if is_regular_file or self.content is not None:
-            self.close()
-        else:
-            self.file = io.BufferedReader(_PrefixedReader(start, self.file), _BUFFER_BYTES)
+        self.close()
         return start
+
+    def measure(self, meter: SizeMeter) -> int:
+        """Add the size of the input to `meter`, and return its size in bytes before decompression.
+
+        A pipe or a compressed file is read to its end, which is much faster than parsing it. xz and bzip2 are too
+        slow to decompress twice, so their result becomes the `content`, unless it is large or damaged.
+
+        Raises:
+            InputLimitError: The total in `meter` exceeds a limit.
+        """
+        with self:
+            stored = self._open_stored()
+            start = stored.peek()
+            content = _decompress(stored, self.name)
+            if content is stored and self.size:
+                meter.add(self.name, stored_bytes=self.size, content_bytes=self.size)
+                return self.size
+            is_bzip2 = start.startswith(_BZIP2_MAGIC)
+            kept = io.BytesIO() if is_bzip2 or start.startswith(_XZ_MAGIC) else None
+            offset = 0
+            try:
+                while block := content.read1(_BUFFER_BYTES):
+                    stored_bytes = stored.raw.tell() - offset
+                    meter.add(self.name, stored_bytes=stored_bytes, content_bytes=len(block), is_bzip2=is_bzip2)
+                    offset += stored_bytes
+                    if meter.content_bytes > _MAX_KEPT_BYTES:
+                        kept = None
+                    if kept is not None:
+                        kept.write(block)
+            except DecompressionError:  # The reader of the file reports the damage when it gets there.
+                return offset
+        if kept is not None:
+            self.content = kept.getvalue()
+            self.size = len(self.content)
+        return offset
 
     def record_decompression_error(self) -> None:
         """Add an entry about damaged compressed data to `warnings`, unless it is already there."""
@@ -231,9 +283,13 @@ class InputSource:
             self.record_decompression_error()
 
     def iter_lines(self) -> Iterator[str]:
-        """Yield the text of `iter_text` as lines with their line feeds. An endless line is split."""
+        """Yield the text of `iter_text` as lines with their line feeds. An endless line is split.
+
+        Raises:
+            InputLimitError: There are too many blank lines in a row.
+        """
         pending = io.StringIO()
-        for block in self.iter_text():
+        for block in limit_filler(self.iter_text(), _NONBLANK, self.name, "data"):
             lines = io.StringIO(block)
             while part := lines.readline(_MAX_LINE_LENGTH - pending.tell()):
                 pending.write(part)

@@ -23,6 +23,7 @@ from totemviz.fileio.input_streams import STDIN, InputSource, InputWarning, igno
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import TotemConfig, Transport
+from totemviz.recording.capture_probe import probe_capture
 from totemviz.recording.capture_problems import explain_missing_messages, iter_warnings
 from totemviz.recording.conf_match import compare_with_capture
 from totemviz.recording.node_labels import label_nodes
@@ -49,7 +50,7 @@ from totemviz.recording.observers.writes import find_writes
 from totemviz.recording.packets.clock_sync import synchronize_clocks
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import Capture, CaptureError, merge_captures
-from totemviz.recording.packets.udp_extraction import Obstacle
+from totemviz.recording.packets.unreadable_packets import Obstacle
 from totemviz.recording.rules import Rule
 from totemviz.sentinels import FOREVER_NS
 from totemviz.units import SECOND
@@ -148,6 +149,9 @@ class CaptureLoader:
     Attributes:
         on_progress: The callback, which can be replaced.
         is_outline: See `load_recording`.
+
+    Raises:
+        CaptureError: A file isn't a capture, or begins with too many unusable packets.
     """
 
     is_outline = False
@@ -163,6 +167,8 @@ class CaptureLoader:
         self._sources = [file for file in files if isinstance(file, InputSource)]
         self._total_bytes = max(1, sum(source.size for source in self._sources))
         self._captures = [Capture(file) for file in files]
+        for capture in self._captures:
+            probe_capture(capture, keys, is_only_capture=len(files) == 1)
         self._traffic = TrafficCollector(keys)
         self._conf = conf
         self._keys = keys
@@ -252,8 +258,12 @@ class CaptureLoader:
 
     def _count_truncated(self) -> Counter[int]:
         """Return the number of partly captured packets, by target port."""
-        packets = (packet for capture in self._captures for packet in capture.unreadable.values())
-        return Counter(packet.port for packet in packets if packet.obstacle is Obstacle.TRUNCATED and packet.port)
+        counts: Counter[int] = Counter()
+        for capture in self._captures:
+            for (obstacle, port), group in capture.unreadable.groups.items():
+                if obstacle is Obstacle.TRUNCATED and port:
+                    counts[port] += group.count
+        return counts
 
     def _describe_cluster(
         self, collected: TrafficCollector, identities: NodeIdentities, conf: CorosyncConf | None

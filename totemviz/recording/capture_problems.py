@@ -9,6 +9,7 @@ from totemviz.recording.observers.coverage import Period
 from totemviz.recording.observers.flows import PortStats
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets.pcap import Capture
+from totemviz.recording.packets.unreadable_packets import MAX_UNREADABLE_RUN
 from totemviz.units import SECOND
 
 LINK_PORTS = range(5405, 5413)
@@ -34,15 +35,25 @@ _NO_CLUSTER_ERROR = (
 
 def explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
     """Return one line with the files, the likely reason that they have no totemsrp message, and the fix."""
+    file, message, _ = _find_problem(captures, traffic, has_keys=has_keys)
+    if all(capture.is_abandoned for capture in captures):
+        frame_count = sum(capture.frames for capture in captures)
+        return f"{file}: Only the first {frame_count:,} packets were checked. {message}"
+    return f"{file}: {message}"
+
+
+def _find_problem(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> InputWarning:
     damage = [warning for capture in captures for warning in capture.warnings if warning.is_damage]
     if damage and not traffic.ports:
-        return str(damage[0])
+        return damage[0]
     ports = [traffic.ports[number] for number in LINK_PORTS if number in traffic.ports]
     port_numbers = LINK_PORTS if ports else range(_PORT_COUNT)  # The cluster might use any port.
+    reason = _find_reason(ports, has_keys=has_keys)
     if unreadable := [warning for capture in captures for warning in _describe_unreadable(capture, port_numbers)]:
+        first = unreadable[0]
         is_only_reason = not ports or ports[0].has_pings
-        return str(unreadable[0]) if is_only_reason else f"{unreadable[0]} {_find_reason(ports, has_keys=has_keys)}"
-    return f"{_join_file_names(captures)}: {_find_reason(ports, has_keys=has_keys)}"
+        return first if is_only_reason else InputWarning(first.file, f"{first.message} {reason}")
+    return InputWarning(_join_file_names(captures), reason)
 
 
 def _find_reason(ports: Sequence[PortStats], *, has_keys: bool) -> str:
@@ -89,16 +100,22 @@ def _iter_file_warnings(capture: Capture, port_numbers: set[int]) -> Iterator[In
     if not capture.frames and not capture.warnings:
         yield InputWarning(capture.file, "The capture contains no packets.")
     yield from _describe_unreadable(capture, port_numbers)
+    if capture.is_abandoned:
+        message = (
+            f"Reading stopped at frame {capture.frames}, after {MAX_UNREADABLE_RUN:,} unreadable packets in a row."
+        )
+        yield InputWarning(capture.file, message)
 
 
 def _describe_unreadable(capture: Capture, port_numbers: Container[int]) -> Iterator[InputWarning]:
     """Yield a warning for each cause of unreadable packets. Packets that are known to have other ports don't count."""
-    packets = capture.unreadable
-    frames = sorted(frame for frame, packet in packets.items() if not packet.port or packet.port in port_numbers)
-    for obstacle, alike in group_by(frames, lambda frame: packets[frame].obstacle).items():
-        count = f"{len(alike)} of {format_count(capture.frames, 'packet')}"
-        cause = obstacle.value.format(packets[alike[0]].number)
-        yield InputWarning(capture.file, f"{count} couldn't be read, starting with frame {alike[0]}. {cause}")
+    groups = [group for (_, port), group in capture.unreadable.groups.items() if not port or port in port_numbers]
+    groups.sort(key=lambda group: group.first.frame)
+    for obstacle, alike in group_by(groups, lambda group: group.first.obstacle).items():
+        first = alike[0].first
+        count = f"{sum(group.count for group in alike)} of {format_count(capture.frames, 'packet')}"
+        cause = obstacle.value.format(first.number)
+        yield InputWarning(capture.file, f"{count} couldn't be read, starting with frame {first.frame}. {cause}")
 
 
 def _join_file_names(captures: Sequence[Capture]) -> str:

@@ -12,12 +12,14 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from io import BytesIO
 from pathlib import Path
+from shutil import copyfileobj
 from tempfile import TemporaryDirectory
 from textwrap import shorten
 from typing import IO, NamedTuple, Self
 
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import add_path_to_errors
+from totemviz.fileio.input_limits import InputLimitError, SizeMeter
 from totemviz.fileio.input_streams import InputSource, InputWarning, decode_text, is_literal_text_argument
 from totemviz.filetypes.detection import CONF_SECTION, FileType, detect_file_type, is_mostly_prose
 from totemviz.filetypes.encodings import refuse_wrong_encoding
@@ -25,9 +27,7 @@ from totemviz.filetypes.small_text import MAX_SMALL_FILE_BYTES
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.inputs import Inputs
 
-MAX_EXTRACTED_BYTES = 4 << 30
-"""Maximum total size of the files in an archive, to guard against decompression bombs."""
-
+_RECORDING_TYPES = (FileType.CAPTURE, FileType.RUN, FileType.LOG)
 _CHUNK_BYTES = 1 << 20
 _TEXT_LABEL_WIDTH = 40
 _ZIP_MAGIC = b"PK"
@@ -68,6 +68,9 @@ class InputOpener(ExitStack):
     def __init__(self) -> None:
         super().__init__()
         self._cache: dict[str, list[_File]] = {}
+        self._measured: set[InputSource] = set()
+        self._recording_meter = SizeMeter()
+        self._extraction_meter = SizeMeter()
 
     def open_inputs(self, names: Iterable[str], conf: str | None = None) -> Inputs:
         """Open and classify inputs, which must all belong to one cluster. Unrecognized text counts as a log.
@@ -77,17 +80,25 @@ class InputOpener(ExitStack):
             conf: Another such name, which must stand for a corosync.conf. Unrecognized text counts as one here.
 
         Raises:
-            UserError: An input has an unsupported type or can't be extracted.
+            UserError: An input has an unsupported type or can't be extracted, or the inputs are too large.
             OSError: An input can't be read.
         """
         inputs = Inputs()
         for name in dict.fromkeys(names):
             for file_type, source in self._open_once(name):
                 inputs.sources[FileType.LOG if file_type is FileType.TEXT else file_type].append(source)
+        for file_type in _RECORDING_TYPES:
+            for source in inputs.sources[file_type]:
+                self._measure_once(source)
         if conf is not None:
             known = inputs.sources[FileType.CONF]
             known += [source for source in _select_confs(self._open_once(conf)) if source not in known]
         return inputs
+
+    def _measure_once(self, source: InputSource) -> None:
+        if source not in self._measured:
+            source.measure(self._recording_meter)
+            self._measured.add(source)
 
     def _open_once(self, name: str) -> list[_File]:
         if name not in self._cache:
@@ -139,6 +150,8 @@ class InputOpener(ExitStack):
         for source in filter(lambda source: source.size, sources):
             try:
                 files += self._classify(source)
+            except InputLimitError:
+                raise
             except (UserError, OSError) as member_error:
                 file_is_foreign = isinstance(member_error, _UnsupportedFileError)
                 if file_is_foreign and not _RECORDING_FILE_NAME.search(Path(source.name).name.lower()):
@@ -161,19 +174,16 @@ class InputOpener(ExitStack):
     def _extract(self, archive: InputSource) -> Iterator[InputSource]:
         """Extract an archive to temporary files, and yield them."""
         directory = self.enter_context(TemporaryDirectory(prefix="totemviz-"))
-        remaining_bytes = MAX_EXTRACTED_BYTES
-        for number, (name, file) in enumerate(_iter_members(archive)):
+        self._extraction_meter.add(archive.name, stored_bytes=archive.measure(SizeMeter()))
+        for number, (name, size_bytes, file) in enumerate(_iter_members(archive)):
+            self._extraction_meter.add(archive.name, content_bytes=size_bytes)
             copy = Path(directory, str(number))
             with add_path_to_errors(copy), copy.open("wb") as target:
-                while remaining_bytes >= 0 and (chunk := file.read(_CHUNK_BYTES)):
-                    remaining_bytes -= target.write(chunk)
-            if remaining_bytes < 0:
-                fix = "Pass only the logs that cover the incident."
-                raise UserError(f"{archive.name}: The archive is too large. {fix}")
+                copyfileobj(file, target)
             yield InputSource(copy, f"{archive.name}/{name}", archive.mtime_s)
         # Read the rest of the archive, because the checksum of compressed data is at the end.
-        while remaining_bytes > 0 and (chunk := archive.file.read(_CHUNK_BYTES)):
-            remaining_bytes -= len(chunk)
+        while archive.file.read(_CHUNK_BYTES):
+            pass
 
 
 def load_conf(name: str | Path) -> CorosyncConf:
@@ -184,20 +194,20 @@ def load_conf(name: str | Path) -> CorosyncConf:
     return conf
 
 
-def _iter_members(archive: InputSource) -> Iterator[tuple[str, IO[bytes]]]:
-    """Iterate over the (name, content) of the regular files in an archive. A tar file is read in a single pass."""
+def _iter_members(archive: InputSource) -> Iterator[tuple[str, int, IO[bytes]]]:
+    """Iterate over the (name, size in bytes, content) of the regular files in an archive that aren't empty."""
     if archive.first_block.startswith(_ZIP_MAGIC):
         is_pipe = not archive.size
         seekable = BytesIO(archive.file.read(MAX_SMALL_FILE_BYTES)) if is_pipe else archive.file
         zip_file = zipfile.ZipFile(seekable)
         for zip_member in zip_file.infolist():
-            if not zip_member.is_dir():
-                yield zip_member.filename, zip_file.open(zip_member)
+            if zip_member.file_size and not zip_member.is_dir():
+                yield zip_member.filename, zip_member.file_size, zip_file.open(zip_member)
         return
     tar = tarfile.open(fileobj=archive.file, mode="r|", tarinfo=_StrictTarInfo)  # noqa: SIM115
     for member in tar:
-        if member.isreg() and (file := tar.extractfile(member)):
-            yield member.name, file
+        if member.size and member.isreg() and (file := tar.extractfile(member)):
+            yield member.name, member.size, file
 
 
 def _select_confs(files: list[_File]) -> list[InputSource]:

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator
 
 from totemviz.errors import UserError
+from totemviz.fileio.input_limits import InputLimitError, limit_filler
 from totemviz.fileio.input_streams import DecompressionError, InputSource
 
 JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
@@ -16,15 +17,17 @@ JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
 It doesn't filter by unit, because `-u` omits the kernel, and `-u` combined with `-k` matches no lines.
 """
 MAX_LINE_LENGTH = 1 << 25
-"""The length at which a line is split. A JSON export can consist of a single line."""
+"""The maximum length of a line. A JSON export can consist of a single line."""
 MAX_MESSAGE_LENGTH = 1500
 """The length at which `clean_line` truncates a line. No known message is longer, and it bounds the parsers' work."""
 
+_SIGN_OF_LOG = re.compile(r":\d\d:\d\d|1\d{9}|\.\d{6}\]|\[\d{1,9}\]: |\[(?:TOTEM|KNET|QUORUM|dcdb|status) *\]|MESSAGE")
+"""Matches a time of day, a Unix time, an uptime, a PID, a subsystem, or a field. No log goes long without one."""
 _JOURNAL_EXPORT_START = re.compile(rb"(?:^|\xef\xbb\xbf)__(?:CURSOR|REALTIME_TIMESTAMP)=", re.MULTILINE)
 BINARY_FIELD_NAME = re.compile(r"[A-Z_][A-Z0-9_]{0,63}")
 """In a journal export, a name on a line of its own begins a binary field."""
 _MAX_FIELD_BYTES = 1 << 16
-_EXPORT_BLOCK_LINES = 1 << 13
+_EXPORT_BLOCK_BYTES = 1 << 18
 _BINARY_LENGTH_BYTES = 8
 _MAX_BINARY_FIELD_BYTES = 1 << 30
 """The journal doesn't store fields of this size, so a greater length must be corrupt."""
@@ -64,16 +67,21 @@ def read_blocks(source: InputSource) -> Iterator[str]:
     is appended to `source.warnings`.
 
     Raises:
+        InputLimitError: A long stretch of the file has no log messages, or a line is too long.
         OSError: The file can't be read.
     """
     is_export = _JOURNAL_EXPORT_START.search(source.peek(_MAX_FIELD_BYTES)) is not None
+    texts = _read_journal_export(source) if is_export else source.iter_text()
     unfinished = ""
-    for text in _read_journal_export(source) if is_export else source.iter_text():
+    for text in limit_filler(texts, _SIGN_OF_LOG, source.name, "log messages"):
         lines, newline, rest = text.rpartition("\n")
-        if newline or len(unfinished) > MAX_LINE_LENGTH:
+        if newline:
             yield unfinished + lines
             unfinished = ""
         unfinished += rest
+        if len(unfinished) > MAX_LINE_LENGTH:
+            problem = f"A line has more than {MAX_LINE_LENGTH:,} characters."
+            raise InputLimitError(f"{source.name}: {problem} Export the log again, with one message on each line.")
     if unfinished:
         yield unfinished
 
@@ -84,6 +92,7 @@ def _read_journal_export(source: InputSource) -> Iterator[str]:
     Each line of a binary field gets the form of a text field, `NAME=VALUE`. Of a damaged field, only the name remains.
     """
     lines: list[str] = []
+    block_bytes = 0
     with source:
         try:
             while raw_line := source.file.readline(MAX_LINE_LENGTH):
@@ -93,12 +102,15 @@ def _read_journal_export(source: InputSource) -> Iterator[str]:
                 if is_binary and (value := _read_binary_value(source)) is not None:
                     parts = value.decode(errors="replace").split("\n") if is_message else [""]
                     lines += (f"{line}={part}" for part in parts)
+                    block_bytes += len(value)
                 else:
                     lines.append(line)
-                if len(lines) >= _EXPORT_BLOCK_LINES and not line:
+                block_bytes += len(raw_line)
+                if block_bytes >= _EXPORT_BLOCK_BYTES:
                     source.report_progress()
-                    yield "\n".join(lines) + "\n"
-                    lines = []
+                    yield "\n".join(lines)
+                    lines = [""]  # The next block begins with the newline that this one lacks.
+                    block_bytes = 0
         except DecompressionError:
             source.record_decompression_error()
     yield "\n".join(lines)

@@ -45,6 +45,11 @@ class PortStats(msgspec.Struct):
         """Whether knet pings or pongs were decoded. Only they reveal the link number."""
         return self.link != UNKNOWN
 
+    @property
+    def is_cluster_port(self) -> bool:
+        """Whether the port carries totemsrp messages or knet pings."""
+        return self.message_count > 0 or self.has_pings
+
 
 class _Original(msgspec.Struct, gc=False):
     """The Unix time of the first datagram with a given payload, and whether a duplicate has followed it."""

@@ -9,6 +9,7 @@ A bare message is a totemsrp message without a knet header, as the UDP and UDPU 
 from array import array
 from copy import deepcopy
 
+from totemviz.fileio.input_limits import SizeMeter
 from totemviz.fileio.input_streams import InputWarning
 from totemviz.protocols.totem import wire
 from totemviz.recording.observers.flows import Flow, PortStats
@@ -21,6 +22,10 @@ from totemviz.recording.packets.pcap import CapturedDatagram
 from totemviz.recording.packets.totem_detection import is_bare_totem_message, is_legacy_packet
 
 MAX_REPORTED_DECODE_ERRORS = 100
+
+# Unrelated traffic can have any number of addresses and ports, and must not fill the memory.
+_MAX_UNDECODED_FLOWS = 1024
+_MAX_STORED_FAILURES = 10_000
 
 
 class TrafficCollector:
@@ -50,11 +55,14 @@ class TrafficCollector:
         """The size in bytes of the HMAC at the end of unencrypted packets, or 0 if none has been detected."""
         self._flows_by_key: dict[tuple[int, str, str, int], Flow] = {}
         """The flows, by (capture point, source address, target address, target port)."""
+        self._failed_count = 0
+        self._meter = SizeMeter()
+        """The size of the messages that knet might have compressed."""
 
     @property
     def cluster_ports(self) -> dict[int, PortStats]:
         """The statistics of the UDP ports that carry totemsrp messages or knet pings, by port number."""
-        return {number: port for number, port in self.ports.items() if port.message_count or port.has_pings}
+        return {number: port for number, port in self.ports.items() if port.is_cluster_port}
 
     def copy(self) -> TrafficCollector:
         """Return a deep copy of the collected traffic. Only the decryption keys are shared with the copy."""
@@ -64,11 +72,15 @@ class TrafficCollector:
         """Decrypt and store the next datagram in time order. If it can't be decoded, it is only counted in `ports`.
 
         `capture_point` is the number of the capture that contains the datagram, as assigned by `merge_captures`.
+
+        Raises:
+            InputLimitError: The decompressed messages are too large.
         """
         time_ns = datagram.time_ns
         payload = datagram.payload
         key = (capture_point, datagram.source_ip, datagram.target_ip, datagram.target_port)
-        flow = self._flows_by_key.get(key) or self._add_flow(key, time_ns)
+        known_flow = self._flows_by_key.get(key)
+        flow = known_flow or self._add_flow(key, time_ns)
         port = flow.port
         if time_ns > port.last_ns:
             port.last_ns = time_ns
@@ -85,11 +97,12 @@ class TrafficCollector:
             if is_bare:
                 self._add_message(time_ns, flow, payload, is_duplicate=is_duplicate)
             else:
-                self._add_packet(time_ns, flow, self._decrypt(payload, port))
-        except knet.KnetError as error:
-            _count_failure(port, datagram, str(error))
-        except wire.WireError:
-            _count_failure(port, datagram, "it isn't a valid corosync 3 message")
+                self._add_packet(datagram, flow, self._decrypt(payload, port))
+        except (knet.KnetError, wire.WireError) as error:
+            self._count_failure(port, datagram, error)
+            if known_flow is None and len(self.flows) > _MAX_UNDECODED_FLOWS:
+                del self._flows_by_key[key]
+                self.flows.pop()
 
     def finish(self) -> None:
         """Sort the messages, and discard the copies that a capture saw on a second interface."""
@@ -114,6 +127,17 @@ class TrafficCollector:
         self._flows_by_key[key] = flow
         return flow
 
+    def _count_failure(self, port: PortStats, datagram: CapturedDatagram, error: Exception) -> None:
+        """Record in the statistics of a port that a datagram couldn't be decoded."""
+        self._failed_count += 1
+        port.failed_count += 1
+        if is_legacy_packet(datagram.payload):
+            port.legacy_count += 1
+        max_stored = MAX_REPORTED_DECODE_ERRORS if self._failed_count <= _MAX_STORED_FAILURES else 1
+        if len(port.first_failures) < max_stored:
+            reason = str(error) if isinstance(error, knet.KnetError) else "it isn't a valid corosync 3 message"
+            port.first_failures.append(InputWarning(datagram.file, f"frame {datagram.frame}: {reason}"))
+
     def _decrypt(self, payload: bytes, port: PortStats) -> bytes:
         """Verify a UDP payload and return its knet packet. Without keys, only strip the HMAC of unencrypted packets."""
         if self._keys is None:
@@ -132,8 +156,9 @@ class TrafficCollector:
             port.verified_count += 1
         return packet
 
-    def _add_packet(self, time_ns: int, flow: Flow, packet: bytes) -> None:
+    def _add_packet(self, datagram: CapturedDatagram, flow: Flow, packet: bytes) -> None:
         """Add a decrypted knet packet, which is a message, a fragment of a message, or a control packet."""
+        time_ns = datagram.time_ns
         if simple_message := knet.unpack_simple_message(packet):
             host, seq, data = simple_message
             self._add_message(time_ns, flow, data, host, seq)
@@ -146,6 +171,7 @@ class TrafficCollector:
             self._add_control_packet(time_ns, flow, decoded, packet)
             return
         message = flow.reassembler.add(decoded)
+        self._meter.add(datagram.file, stored_bytes=len(packet), content_bytes=len(message or b""))
         if message is not None:
             self._add_message(time_ns, flow, message, decoded.host, decoded.seq)
 
@@ -172,12 +198,3 @@ class TrafficCollector:
         flow.port.link = decoded.link_id
         flow.message_count += 1
         self.messages.append(time_ns, flow.number, packet_type, packet)
-
-
-def _count_failure(port: PortStats, datagram: CapturedDatagram, reason: str) -> None:
-    """Record in the statistics of a port that a datagram couldn't be decoded."""
-    port.failed_count += 1
-    if is_legacy_packet(datagram.payload):
-        port.legacy_count += 1
-    if len(port.first_failures) < MAX_REPORTED_DECODE_ERRORS:
-        port.first_failures.append(InputWarning(datagram.file, f"frame {datagram.frame}: {reason}"))

@@ -84,11 +84,10 @@ class _CaptureIndex:
         self._sightings: dict[int, _Sighting] = {}
         """The sampled datagrams that occur only once, by a hash of their content."""
 
-        source = InputSource.coerce(capture.source)
         # A separate source, so that this pass doesn't count toward the progress of the main pass.
-        copy = InputSource(source.path, source.name, source.mtime_s, source.content)
-        copy.progress = on_read
-        reader = Capture(copy)
+        source = InputSource.coerce(capture.source).copy()
+        source.progress = on_read
+        reader = Capture(source)
         reader.clock_offsets = offsets
         self._read(reader, sample_interval=1 + source.size // SAMPLING_THRESHOLD_BYTES)
 
@@ -196,7 +195,7 @@ def synchronize_clocks(
     """Align the captures to the clock that most of them share, and return a warning for each bad clock.
 
     This sets `clock_offsets` and `local_address` on the captures, so call it before you read their datagrams. If any
-    capture is a pipe, no clock is corrected, because a pipe can be read only once. `on_read` is called regularly with
+    capture is a pipe, no clock is corrected, because the sampling needs a size. `on_read` is called regularly with
     the number of bytes that were read since the previous call.
     """
     are_all_files = all(InputSource.coerce(capture.source).size for capture in captures)  # A pipe has no size.

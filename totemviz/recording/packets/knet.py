@@ -6,6 +6,7 @@ pings, monitor the links. In knet, a compression algorithm is called a model.
 
 import re
 import struct
+import sys
 from importlib import import_module
 from typing import Any
 
@@ -203,10 +204,12 @@ def decompress(data: bytes, model: int) -> bytes:
                 decompressed = _decompress_stream(library.BZ2Decompressor(), data)
             case _:
                 decompressed = _decompress_stream(library.ZstdDecompressor(), data)
-    except ModuleNotFoundError as error:
-        raise UserError(
-            f"The capture has compressed packets that need the {error.name} module. Install totemviz[compression]."
-        ) from None
+    except ImportError:
+        is_built_in = module_name.partition(".")[0] in sys.stdlib_module_names
+        fix = (
+            "This Python was built without it, so use another one." if is_built_in else "Install totemviz[compression]."
+        )
+        raise UserError(f"The capture has compressed packets that need the {module_name} module. {fix}") from None
     except Exception:  # Each library raises its own exception types.
         raise KnetError(f"damaged compressed data (knet compression model {model})") from None
     return bytes(decompressed)

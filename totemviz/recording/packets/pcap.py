@@ -4,7 +4,7 @@ The input can be compressed, and can be a file or a pipe. Datagrams are yielded 
 timestamps. `pcap_formats` splits a file into frames, and `udp_extraction` decodes them.
 
 Damage is always reported. A file that isn't a capture raises `CaptureError`. A truncated file yields the frames before
-the damage and adds a warning. Unreadable packets are listed with their likely cause.
+the damage and adds a warning. Unreadable packets are counted by their likely cause.
 """
 
 import re
@@ -21,7 +21,13 @@ from totemviz.errors import UserError
 from totemviz.fileio.input_streams import DecompressionError, InputSource, InputWarning
 from totemviz.filetypes.detection import detect_file_type
 from totemviz.recording.packets.pcap_formats import CorruptCaptureError, Record, find_record_reader
-from totemviz.recording.packets.udp_extraction import UDP_HEADER_SIZE, FrameDecoder, Obstacle, UnreadablePacket
+from totemviz.recording.packets.udp_extraction import UDP_HEADER_SIZE, FrameDecoder
+from totemviz.recording.packets.unreadable_packets import (
+    MAX_UNREADABLE_RUN,
+    Obstacle,
+    UnreadableCounter,
+    UnreadablePacket,
+)
 from totemviz.units import SECOND
 
 _PROGRESS_INTERVAL_FRAMES = 2048
@@ -74,27 +80,33 @@ class Capture:
         clock_offsets: The corrections to apply to the timestamps.
         local_address: The IP address of the capturing host, if another capture reveals it.
         frames: The number of frames read so far.
-        unreadable: The packets that can't be used although they might be UDP, by frame number.
+        unreadable: The packets that can't be used although they might be UDP.
+        is_abandoned: Whether reading stopped before the end, because too many packets were of no use.
         warnings: Messages about damage and clock jumps.
     """
 
     clock_offsets: Sequence[ClockOffset] = ()
     local_address = ""
+    is_abandoned = False
 
     def __init__(self, path: Path | str | InputSource) -> None:
         self.source = path
         self.file = path.name if isinstance(path, InputSource) else str(path)
         self.frames = 0
-        self.unreadable: dict[int, UnreadablePacket] = {}
+        self.unreadable = UnreadableCounter()
         self.warnings: list[InputWarning] = []
+
+    def copy(self) -> Capture:
+        """Return an unread capture of the same file, for a separate pass."""
+        return Capture(self.source.copy() if isinstance(self.source, InputSource) else self.source)
 
     @property
     def capture_point(self) -> str:
         """The file name without the number that `tcpdump -C` appends, so that rotated files share it."""
         return re.sub(r"(?<=cap)\d+", "", self.file)
 
-    def iter_datagrams(self) -> Iterator[CapturedDatagram]:
-        """Yield the UDP datagrams in file order.
+    def iter_datagrams(self, max_frames: int | None = None) -> Iterator[CapturedDatagram]:
+        """Yield the UDP datagrams in file order. After `max_frames` frames, the capture is abandoned.
 
         If the file is damaged, reading stops there, and an entry is added to `warnings`.
 
@@ -104,11 +116,13 @@ class Capture:
         file = self.file
         first_ns = 0
         last_ns = 0
-        decoder = FrameDecoder()
-        self.unreadable = decoder.unreadable
+        decoder = FrameDecoder(self.unreadable)
         ahead_ns = 0  # The current clock error.
         upcoming_offsets = list(self.clock_offsets)
         for raw_time_ns, link_type, frame in self._read_records():
+            if self.frames == max_frames or self.unreadable.run_length >= MAX_UNREADABLE_RUN:
+                self.is_abandoned = True
+                break
             self.frames += 1
             if self.frames % _PROGRESS_INTERVAL_FRAMES == 0:
                 self._open_source.report_progress()
@@ -131,10 +145,11 @@ class Capture:
             stated_size = int.from_bytes(data[offset + 4 : offset + 6])
             size = stated_size or len(data) - offset  # The stated size is 0 with segmentation offload.
             if offset + size > len(data) or offset + UDP_HEADER_SIZE > len(data):
-                self.unreadable[self.frames] = UnreadablePacket(Obstacle.TRUNCATED, len(frame), target_port)
+                self.unreadable.add(UnreadablePacket(self.frames, Obstacle.TRUNCATED, len(frame), target_port))
                 continue
             payload = data[offset + UDP_HEADER_SIZE : offset + size]
             yield CapturedDatagram(time_ns, source, source_port, target, target_port, payload, file, self.frames)
+        decoder.finish()
 
     def _handle_backward_jump(self, by_ns: int, *, was_clock_set: bool) -> int:
         """Warn that the timestamps jumped backward, and return the correction to apply.

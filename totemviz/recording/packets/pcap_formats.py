@@ -46,6 +46,7 @@ _PCAP_FORMATS = {
 """The (byte order, nanoseconds per tick) of a classic pcap file, by its first four bytes."""
 
 _MAX_RECORD_SIZE = 1 << 24  # No link has larger frames, so a larger size means that the file is corrupt.
+_MAX_BLOCKS_WITHOUT_PACKET = 100_000  # Real files have a few for each interface.
 
 
 class CorruptCaptureError(Exception):
@@ -87,7 +88,11 @@ def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
     byte_order = "<"
     time_ns = 0
     interfaces: list[tuple[int, int, int]] = []
+    blocks_since_packet = 0
     while header := _read_exactly(file, _BLOCK_HEADER_SIZE, allow_eof=True):
+        blocks_since_packet += 1
+        if blocks_since_packet > _MAX_BLOCKS_WITHOUT_PACKET:
+            raise CorruptCaptureError("The file is damaged (too many blocks without a packet)")
         if header.startswith(_SECTION_MAGIC):
             byte_order = _BYTE_ORDERS.get(_read_exactly(file, _WORD_SIZE), "<")
             interfaces = []
@@ -101,6 +106,7 @@ def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
         if block_type == INTERFACE_BLOCK:
             interfaces.append(_parse_interface_block(body, byte_order))
         elif block_type == _SIMPLE_PACKET_BLOCK:
+            blocks_since_packet = 0
             yield time_ns, NO_TIMESTAMP, b""
         elif fields := _PACKET_FIELDS.get(block_type):
             interface, ticks_high, ticks_low, length = struct.unpack_from(byte_order + fields, body)
@@ -109,6 +115,7 @@ def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
             frame_end = _PACKET_HEADER_SIZE + length
             if not 0 <= time_ns < MAX_TIME_NS or frame_end > len(body):
                 raise CorruptCaptureError("The file is damaged (invalid record)")
+            blocks_since_packet = 0
             yield time_ns, link_type, body[_PACKET_HEADER_SIZE:frame_end]
 
 

@@ -4,12 +4,12 @@ This module handles link layers, VLAN tags, IPv4, and IPv6, and reassembles frag
 """
 
 import struct
-from enum import Enum
 from functools import lru_cache
 from socket import AF_INET, AF_INET6, inet_ntop
 from typing import NamedTuple
 
 from totemviz.recording.packets.pcap_formats import NO_TIMESTAMP
+from totemviz.recording.packets.unreadable_packets import Obstacle, UnreadableCounter, UnreadablePacket
 
 UDP_PROTOCOL = 17
 UDP_HEADER_SIZE = 8
@@ -56,48 +56,33 @@ _MAX_INCOMPLETE_DATAGRAMS = 64
 _MAX_FRAGMENTS = 64
 
 
-class Obstacle(Enum):
-    """The likely reason that a packet is unreadable, and the fix. `{}` stands for a size or a link type."""
-
-    TRUNCATED = "The packets are truncated at {} bytes. Capture again with tcpdump -s 0."
-    FRAGMENTED = "IP fragments are missing. Capture again, and filter by host instead of by port."
-    DAMAGED = "The IP header is damaged. Copy the file again."
-    LINK_TYPE = "Link type {} isn't supported. Capture again on a network interface, as with tcpdump -i any."
-    UNTIMED = "Simple packet blocks have no timestamps. Capture again with tcpdump."
-
-
-class UnreadablePacket(NamedTuple):
-    """Why a packet is unreadable, the number for the obstacle's text, and the target port, which is 0 if unknown."""
-
-    obstacle: Obstacle
-    number: int = 0
-    port: int = 0
-
-
 class _Fragment(NamedTuple):
     data: bytes
     is_last: bool
-    frame: int
 
 
 type Endpoints = tuple[str, int, str, int]
 """The (source address, source port, target address, target port) of a datagram."""
 type _Packet = tuple[bytes, bytes, bytes]
 """The (source address, target address, payload) of a complete IP packet that carries UDP."""
+type _DatagramKey = tuple[bytes, bytes, int]
+"""The (source address, target address, identification) that the fragments of a datagram share."""
 
 
 class FrameDecoder:
     """A decoder that finds the UDP datagram in each frame of one capture. Pass the frames to `extract_udp` in order.
 
-    Attributes:
-        unreadable: The unreadable packets by frame number. A datagram is listed while only its start has arrived.
+    Args:
+        unreadable: Where to count the unreadable packets.
     """
 
-    def __init__(self) -> None:
-        self.unreadable: dict[int, UnreadablePacket] = {}
+    def __init__(self, unreadable: UnreadableCounter) -> None:
+        self._unreadable = unreadable
         self._frame_number = 0
-        self._incomplete: dict[tuple[bytes, bytes, int], dict[int, _Fragment]] = {}
-        """The fragments of each incomplete datagram, by (source, target, identification) and then by offset."""
+        self._incomplete: dict[_DatagramKey, dict[int, _Fragment]] = {}
+        """The fragments of each incomplete datagram, by offset."""
+        self._incomplete_starts: dict[_DatagramKey, UnreadablePacket] = {}
+        """The first fragment of each incomplete datagram that might be UDP."""
         self._endpoint_cache: dict[bytes, Endpoints] = {}
         """The endpoints of plain IPv4 packets, by their header bytes. Most frames then need no parsing."""
 
@@ -116,7 +101,7 @@ class FrameDecoder:
         offset = _IP_HEADER_OFFSETS.get(link_type)
         if offset is None:
             obstacle = Obstacle.UNTIMED if link_type == NO_TIMESTAMP else Obstacle.LINK_TYPE
-            self.unreadable[number] = UnreadablePacket(obstacle, link_type)
+            self._unreadable.add(UnreadablePacket(number, obstacle, link_type))
             return None
         # In a plain IPv4 packet, these bytes are the fragment field, TTL, and protocol, and the addresses and ports.
         cache_key = frame[offset + 6 : offset + 10] + frame[offset + 12 : offset + 24]
@@ -132,13 +117,23 @@ class FrameDecoder:
             source, target, data = packet
             source_port, target_port = _PORTS.unpack_from(data)
         except struct.error, IndexError:  # The frame ends inside a header.
-            self.unreadable[number] = UnreadablePacket(Obstacle.TRUNCATED, len(frame))
+            self._unreadable.add(UnreadablePacket(number, Obstacle.TRUNCATED, len(frame)))
             return None
         endpoints = (_format_address(source), source_port, _format_address(target), target_port)
         is_plain_ipv4 = len(frame) - len(data) == offset + _IPV4.size  # It has no VLAN tags, options, or fragments.
         if is_plain_ipv4 and len(self._endpoint_cache) < _MAX_CACHED_HEADERS:
             self._endpoint_cache[cache_key] = endpoints
         return endpoints, data, 0
+
+    def finish(self) -> None:
+        """Count the datagrams that still lack fragments. Call this at the end of the capture."""
+        for key in list(self._incomplete):
+            self._drop_incomplete(key)
+
+    def _drop_incomplete(self, key: _DatagramKey) -> None:
+        del self._incomplete[key]
+        if start := self._incomplete_starts.pop(key, None):
+            self._unreadable.add(start)
 
     def _parse_ip_packet(self, packet: bytes) -> _Packet | None:
         first_byte, size, identification, fragment_field, protocol, source, target = _IPV4.unpack_from(packet)
@@ -147,7 +142,7 @@ class FrameDecoder:
             return self._parse_ipv6_packet(packet)
         header_size = 4 * header_words
         if version != 4 or header_size < _IPV4.size:
-            self.unreadable[self._frame_number] = UnreadablePacket(Obstacle.DAMAGED)
+            self._unreadable.add(UnreadablePacket(self._frame_number, Obstacle.DAMAGED))
             return None
         if protocol != UDP_PROTOCOL:
             return None
@@ -155,7 +150,7 @@ class FrameDecoder:
         is_last = not fragment_field & _MORE_FRAGMENTS
         if is_last and not offset:
             return source, target, packet[header_size:]
-        fragment = _Fragment(packet[header_size:size], is_last, self._frame_number)
+        fragment = _Fragment(packet[header_size:size], is_last)
         data = self._reassemble((source, target, identification), protocol, offset, fragment)
         return None if data is None else (source, target, data)
 
@@ -166,7 +161,7 @@ class FrameDecoder:
             if protocol == _FRAGMENT_HEADER:
                 protocol, field, identification = _IPV6_FRAGMENT.unpack_from(data)
                 flags = field % _FRAGMENT_OFFSET_UNIT_BYTES
-                fragment = _Fragment(data[_IPV6_FRAGMENT.size :], not flags & 1, self._frame_number)
+                fragment = _Fragment(data[_IPV6_FRAGMENT.size :], not flags & 1)
                 data = self._reassemble((source, target, identification), protocol, field - flags, fragment)
             elif unit_bytes := _EXTENSION_UNITS_BYTES.get(protocol):
                 protocol, data = data[0], data[_MIN_EXTENSION_SIZE + data[1] * unit_bytes :]
@@ -174,7 +169,7 @@ class FrameDecoder:
                 return None
         return None if data is None else (source, target, data)
 
-    def _reassemble(self, key: tuple[bytes, bytes, int], protocol: int, offset: int, new: _Fragment) -> bytes | None:
+    def _reassemble(self, key: _DatagramKey, protocol: int, offset: int, new: _Fragment) -> bytes | None:
         """Add a fragment, and return the IP payload if it is now complete.
 
         If too many packets are incomplete, drop the oldest.
@@ -183,18 +178,18 @@ class FrameDecoder:
         is_duplicate = fragments.setdefault(offset, new) is not new
         if offset == 0 and not is_duplicate and protocol in (UDP_PROTOCOL, *_EXTENSION_UNITS_BYTES):
             port = int.from_bytes(new.data[_TARGET_PORT_FIELD], "big") if protocol == UDP_PROTOCOL else 0
-            self.unreadable[new.frame] = UnreadablePacket(Obstacle.FRAGMENTED, port=port)
+            self._incomplete_starts[key] = UnreadablePacket(self._frame_number, Obstacle.FRAGMENTED, port=port)
 
         # Join the contiguous fragments into one large first fragment.
         while (first := fragments.get(0)) and first.data and (following := fragments.pop(len(first.data), None)):
-            fragments[0] = _Fragment(first.data + following.data, following.is_last, first.frame)
+            fragments[0] = _Fragment(first.data + following.data, following.is_last)
         if first and first.is_last:
             del self._incomplete[key]
-            self.unreadable.pop(first.frame, None)
+            self._incomplete_starts.pop(key, None)
             return first.data
         if len(self._incomplete) > _MAX_INCOMPLETE_DATAGRAMS or len(fragments) > _MAX_FRAGMENTS:
             oldest_key = next(iter(self._incomplete))
-            del self._incomplete[oldest_key]
+            self._drop_incomplete(oldest_key)
         return None
 
 
