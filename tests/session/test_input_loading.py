@@ -142,8 +142,8 @@ def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
     writer.join()
     with zipfile.ZipFile(tmp_path / "bomb", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("zeros", bytes(3 << 20))
-    monkeypatch.setattr("totemviz.recording.input_files.MAX_EXTRACTED_BYTES", 2 << 20)
-    assert "The archive is too large" in run_totemviz("bomb", cwd=tmp_path).stderr
+    monkeypatch.setattr("totemviz.fileio.input_limits.MAX_INPUT_BYTES", 2 << 20)
+    assert "The input is too large" in run_totemviz("bomb", cwd=tmp_path).stderr
 
 
 def test_notes_next_to_logs_are_ignored(tmp_path):
