@@ -144,6 +144,8 @@ def test_pipe_is_measured_and_then_read_whole(pack, tmp_path, monkeypatch):
         (source,) = inputs.sources[inputs.primary_type]
         assert "".join(source.copy().iter_text()) == "".join(source.iter_text()) == LOG.decode()
     assert not is_accepted(open_pipe("exceeds", LOG + b"\n"))
+    capture = Capture(open_pipe("capture", INPUTS["pcap: valid"].repeat(3)))
+    assert len(list(capture.copy().iter_datagrams())) == len(list(capture.iter_datagrams())) == 3
 
 
 @pytest.mark.parametrize("start", [LOG_LINE, b"__CURSOR=s=1\n"], ids=["log", "journal export"])

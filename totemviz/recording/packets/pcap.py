@@ -97,8 +97,12 @@ class Capture:
         self.warnings: list[InputWarning] = []
 
     def copy(self) -> Capture:
-        """Return an unread capture of the same file, for a separate pass."""
-        return Capture(self.source.copy() if isinstance(self.source, InputSource) else self.source)
+        """Return an unread capture of the same file for a separate pass, or raise `CaptureError` if it is missing."""
+        try:
+            self.source = InputSource.coerce(self.source)  # Both passes must share a pipe.
+            return Capture(self.source.copy())
+        except OSError as error:
+            raise self._describe_os_error(error) from None
 
     @property
     def capture_point(self) -> str:
@@ -171,11 +175,14 @@ class Capture:
             with InputSource.coerce(self.source) as self._open_source:
                 yield from self._start_reading(self._open_source)
         except OSError as error:
-            raise CaptureError(f"{self.file}: {error.strerror}. Check the path and its permissions.") from None
+            raise self._describe_os_error(error) from None
         except CorruptCaptureError as error:
             self._warn_of_damage(str(error))
         except DecompressionError, struct.error, IndexError:
             self._warn_of_damage("The file is damaged")
+
+    def _describe_os_error(self, error: OSError) -> CaptureError:
+        return CaptureError(f"{self.file}: {error.strerror}. Check the path and its permissions.")
 
     def _start_reading(self, source: InputSource) -> Iterator[Record]:
         """Detect the format of the file, and return an iterator over its records."""
