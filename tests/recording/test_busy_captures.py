@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from functools import cache
 from itertools import dropwhile, pairwise
 from math import inf
 from pathlib import Path
@@ -103,6 +104,18 @@ def read_downtime(session: Session) -> Downtime:
     return measure_downtime(session.cursor.state, Stepper(session).step)
 
 
+class Ending(NamedTuple):
+    text: str
+    downtime: Downtime
+    report_headline: str
+
+
+@cache
+def read_real_ending(name: str) -> Ending:
+    session = open_real(name)
+    return Ending(read_ending(session), read_downtime(session), session.build_report().headline)
+
+
 def approximate_ns(seconds: float) -> object:
     return pytest.approx(seconds * SECOND, abs=50 * MS)
 
@@ -120,8 +133,8 @@ def iter_steps_that_look_at_every_event(stepper: Stepper) -> Iterator[Step]:
     [
         ("packet-loss", 120),
         pytest.param("hung-disk", 60, marks=pytest.mark.slow),
-        pytest.param("split-udpu", 60, marks=pytest.mark.slow),
-        pytest.param("loss-udpu", 120, marks=pytest.mark.slow),
+        pytest.param("split-udpu", 60, marks=pytest.mark.nightly),
+        pytest.param("loss-udpu", 120, marks=pytest.mark.nightly),
     ],
 )
 def test_real_capture_takes_few_presses_in_both_directions(name: str, max_presses: int) -> None:
@@ -145,8 +158,9 @@ def export_healthy_cluster(directory: Path, duration_s: int) -> Session:
 
 
 @pytest.mark.slow
-def test_healthy_cluster_takes_as_many_presses_for_ten_minutes_as_for_two(tmp_path: Path) -> None:
-    short, long = (list(Stepper(export_healthy_cluster(tmp_path, length_s)).iter_steps()) for length_s in (120, 600))
+@pytest.mark.parametrize("lengths_s", [(30, 90), pytest.param((120, 600), marks=pytest.mark.nightly)], ids=str)
+def test_healthy_cluster_takes_no_more_presses_in_a_longer_capture(lengths_s: tuple[int, int], tmp_path: Path) -> None:
+    short, long = (list(Stepper(export_healthy_cluster(tmp_path, length_s)).iter_steps()) for length_s in lengths_s)
     assert abs(len(long) - len(short)) <= 5
 
 
@@ -224,7 +238,10 @@ def test_node_delivers_nothing_during_a_membership_change(tmp_path: Path) -> Non
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "transport", "nodes", "seed"),
-    [(HEAVY_LOSS, Transport.KNET, 4, 10), (REPEATED_SPLIT, Transport.UDPU, 3, 0)],
+    [
+        (HEAVY_LOSS, Transport.KNET, 4, 10),
+        pytest.param(REPEATED_SPLIT, Transport.UDPU, 3, 0, marks=pytest.mark.nightly),
+    ],
 )
 def test_every_fault_and_every_change_of_members_has_a_step(
     faults: list[str], transport: Transport, nodes: int, seed: int, tmp_path: Path
@@ -260,19 +277,25 @@ def test_every_fault_and_every_change_of_members_has_a_step(
 
 @pytest.mark.slow
 def test_ending_does_not_mention_a_survived_stall_after_an_outage() -> None:
-    session = open_real("loss-udpu")
-    assert "survived" not in read_ending(session) + session.build_report().headline
+    ending = read_real_ending("loss-udpu")
+    assert "survived" not in ending.text + ending.report_headline
 
 
 @pytest.mark.slow
 def test_real_partition_is_not_blamed_on_a_lost_token() -> None:
-    session = open_real("split-udpu")
-    for text in read_ending(session), session.build_report().headline:
+    ending = read_real_ending("split-udpu")
+    for text in ending.text, ending.report_headline:
         assert re.search(r"because pve3 was isolated for 15\.\d s", text)
 
 
-@pytest.mark.parametrize("transport", [Transport.UDPU, Transport.UDP, Transport.KNET])
-@pytest.mark.parametrize("nodes", [3, pytest.param(4, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    ("nodes", "transport"),
+    [
+        *((3, transport) for transport in (Transport.UDPU, Transport.UDP, Transport.KNET)),
+        *(pytest.param(4, transport, marks=pytest.mark.nightly) for transport in (Transport.UDPU, Transport.UDP)),
+        pytest.param(4, Transport.KNET, marks=pytest.mark.slow),
+    ],
+)
 def test_partition_has_a_cause_in_the_network(transport: Transport, nodes: int, tmp_path: Path) -> None:
     faults = ["partition nodes=1,2 at=8s", "heal at=18s"]
     session = capture_all_nodes(tmp_path, faults, 24, transport, nodes).session
@@ -306,7 +329,7 @@ def test_restarted_corosync_is_not_said_to_have_formed_a_ring_meanwhile(tmp_path
 
 @pytest.mark.slow
 def test_clean_shutdown_at_the_end_is_not_part_of_the_ending() -> None:
-    assert "pve3 was out of the membership for 7.1" in read_ending(open_real("split-udpu"))
+    assert "pve3 was out of the membership for 7.1" in read_real_ending("split-udpu").text
 
 
 def test_excerpt_without_the_next_membership_shows_no_outage(tmp_path: Path) -> None:
@@ -386,9 +409,9 @@ def test_memberships_of_a_healthy_start_are_not_counted(tmp_path: Path) -> None:
     ],
 )
 def test_downtime_of_a_real_cluster(name: str, wait_s: float, total_s: float, nodes: tuple[int, ...]) -> None:
-    session = open_real(name)
-    assert read_downtime(session) == (approximate_ns(wait_s), approximate_ns(total_s), nodes)
-    assert f" {wait_s:g} s" in read_ending(session)
+    ending = read_real_ending(name)
+    assert ending.downtime == (approximate_ns(wait_s), approximate_ns(total_s), nodes)
+    assert f" {wait_s:g} s" in ending.text
 
 
 def test_logs_alone_give_the_same_wait_as_the_capture() -> None:
@@ -401,8 +424,18 @@ def test_logs_alone_give_the_same_wait_as_the_capture() -> None:
     ("faults", "transport", "wait_s", "total_s", "nodes"),
     [
         pytest.param(["pause node=3 duration=2s at=8s"], Transport.UDPU, 2.5, 0, (), id="a stall without a timeout"),
-        pytest.param(["partition nodes=3 at=8s", "heal at=20s"], Transport.KNET, 6.9, 0, (), id="one partition"),
-        pytest.param(REPEATED_SPLIT, Transport.UDPU, 6.9, 18.8, (1, 2, 3), id="five partitions"),
+        pytest.param(
+            ["partition nodes=3 at=8s", "heal at=20s"],
+            Transport.KNET,
+            6.9,
+            0,
+            (),
+            id="one partition",
+            marks=pytest.mark.nightly,
+        ),
+        pytest.param(
+            REPEATED_SPLIT, Transport.UDPU, 6.9, 18.8, (1, 2, 3), id="five partitions", marks=pytest.mark.nightly
+        ),
         pytest.param(BROKEN_PAIR, Transport.KNET, 10.0, 35.8, (1, 2, 3), id="the majority keeps forming a ring"),
     ],
 )
@@ -457,7 +490,7 @@ def draw_faults(draw: st.DrawFn) -> list[str]:
 
 
 @pytest.mark.slow
-@settings(max_examples=100 if IS_NIGHTLY else 8)
+@settings(max_examples=100 if IS_NIGHTLY else 2)
 @given(
     faults=draw_faults(),
     transport=st.sampled_from([Transport.KNET, Transport.UDPU]),

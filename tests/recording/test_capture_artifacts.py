@@ -181,8 +181,10 @@ def test_truncated_timeline_file_keeps_its_complete_lines(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
-def test_token_runs_give_the_same_events_as_single_datagrams(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_token_runs_give_the_same_events_as_single_datagrams(monkeypatch: pytest.MonkeyPatch, exhaustive: bool) -> None:
     paths = [path for path in sorted(DATA.glob("*.pcap.gz")) if "knet" in path.name or "pve1" in path.name]
+    if not exhaustive:
+        paths = [KNET, DATA / "kill-pve1.pcap.gz"]
     digests = [load_recording([path]).timeline.digest() for path in paths]
     monkeypatch.setattr("totemviz.recording.observers.event_builder.find_token_run", lambda *_: [])
     assert [load_recording([path]).timeline.digest() for path in paths] == digests

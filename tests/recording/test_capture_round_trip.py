@@ -53,7 +53,7 @@ class Case(NamedTuple):
 
 
 QUICK = Case("partition nodes=3 at=12s; heal at=26s", {State.SILENT, State.REMOVED, State.NO_QUORUM}, end_s=32)
-SLOW = [
+OTHERS = [
     Case("power_loss node=1 at=12s", {State.SILENT, State.TOKEN_TIMEOUT, State.REMOVED}),
     Case("pause node=2 duration=12s at=12s", {State.SILENT, State.KNET_DOWN, State.REMOVED}),
     Case("stop_services node=3 at=12s; restart node=3 at=22s", {State.COROSYNC_DOWN, State.REMOVED}),
@@ -115,8 +115,12 @@ def list_claimed_times_ns(claim: Span, end_ns: int) -> range:
     return range(claim.start_ns, claim.start_ns + duration_ns + 1, SECOND)
 
 
+def choose_tier(case: Case) -> pytest.MarkDecorator:
+    return pytest.mark.slow if case.qdevice else pytest.mark.nightly
+
+
 @pytest.mark.parametrize(
-    "case", [QUICK, *(pytest.param(case, marks=pytest.mark.slow) for case in SLOW)], ids=lambda case: case.faults
+    "case", [QUICK, *(pytest.param(case, marks=choose_tier(case)) for case in OTHERS)], ids=lambda case: case.faults
 )
 def test_every_captured_state_occurred(case: Case, tmp_path: Path) -> None:
     faults = tuple(case.faults.split("; "))

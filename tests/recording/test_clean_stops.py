@@ -66,7 +66,11 @@ def export_logs(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("directory", [DATA / "two-links-logs", LAB / "kill"], ids=lambda path: path.name)
+@pytest.mark.parametrize(
+    "directory",
+    [DATA / "two-links-logs", pytest.param(LAB / "kill", marks=pytest.mark.nightly)],
+    ids=lambda path: path.name,
+)
 def test_final_shutdown_doesnt_change_the_outcome(directory: Path, tmp_path: Path) -> None:
     logs = sorted(directory.glob("*.log.gz"))
     whole = open_paths(logs)
@@ -244,7 +248,7 @@ def test_step_of_a_stop_names_only_its_own_loss_of_quorum(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["mtu-hole", "one-way-loss"])
+@pytest.mark.parametrize("name", ["mtu-hole", pytest.param("one-way-loss", marks=pytest.mark.nightly)])
 def test_outcome_explains_nothing_with_a_few_milliseconds(name: str) -> None:
     named = list_named(open_paths((LAB / name).iterdir()))
     durations_ns = [span.end_ns - span.start_ns for span in named if span.end_ns and not span.row.is_moment]

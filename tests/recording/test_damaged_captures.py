@@ -40,7 +40,7 @@ def find_accusations(capture: Path, key: Path) -> set[tuple[State, int]]:
 @pytest.mark.parametrize(
     ("capture", "sample"),
     # The samples of the first capture are pongs, a leave message, a commit token, and a packet of the second shutdown.
-    [(KNET, [340, 341, 403, 412, 418, 531]), (PAUSED, range(0, 240, 12))],
+    [(KNET, [340, 341, 403, 412, 418, 531]), (PAUSED, range(0, 240, 48))],
     ids=["clean shutdown", "pause"],
 )
 def test_one_missing_frame_accuses_no_healthy_node(capture: Path, sample, tmp_path: Path, exhaustive: bool) -> None:
@@ -65,7 +65,7 @@ def test_every_flipped_bit_is_reported(cipher: str, tmp_path: Path, exhaustive: 
     )
     for index, (time_s, frame) in enumerate(frames):
         bits = range(8 * PAYLOAD_OFFSET, 8 * len(frame))
-        chosen_bits = bits if exhaustive else generator.sample(bits, 6)
+        chosen_bits = bits if exhaustive else generator.sample(bits, 2)
         for bit in chosen_bits:
             flipped = bytearray(frame)
             flipped[bit // 8] ^= 1 << bit % 8

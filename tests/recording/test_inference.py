@@ -141,8 +141,21 @@ def test_three_files_become_one_timeline() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("wrong", [1, 2])
-@pytest.mark.parametrize("ahead_s", [(37, 37), (-0.8, -0.8), (0.005, 0.005), (-37, 0), (0, -18.5)], ids=str)
+@pytest.mark.parametrize(
+    ("wrong", "ahead_s"),
+    [
+        pytest.param(wrong, ahead_s, marks=() if wrong == sampled_node else pytest.mark.nightly)
+        for ahead_s, sampled_node in {
+            (37, 37): 1,
+            (-0.8, -0.8): 0,
+            (0.005, 0.005): 2,
+            (-37, 0): 0,
+            (0, -18.5): 2,
+        }.items()
+        for wrong in (1, 2)
+    ],
+    ids=str,
+)
 def test_clock_skew_between_captures_is_corrected(wrong: int, ahead_s: tuple[float, float], tmp_path: Path) -> None:
     """One node's clock is offset, or is set during the capture."""
     paths = [write_frames(tmp_path / path.name, read_frames(path)) for path in COLDBOOT]
@@ -199,7 +212,16 @@ def test_knet_link_state_is_inferred_from_pongs(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("paths", [[KILL], [KNET], COLDBOOT, COLDBOOT[2:]], ids=["kill", "knet", "three", "one"])
+@pytest.mark.parametrize(
+    "paths",
+    [
+        pytest.param([KILL], marks=pytest.mark.nightly),
+        [KNET],
+        COLDBOOT,
+        pytest.param(COLDBOOT[2:], marks=pytest.mark.nightly),
+    ],
+    ids=["kill", "knet", "three", "one"],
+)
 def test_recording_is_consistent_and_deterministic(paths: list[Path]) -> None:
     recording = load_recording(paths)
     check_timeline(recording)

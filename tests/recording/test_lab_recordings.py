@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.recording.recordings import LAB
+from tests.recording.recordings import LAB, SHIPPED
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
 from tests.replica_export.databases import read_recorded_rows, read_rows
 from tests.replica_export.replica import export_database
@@ -28,6 +28,7 @@ pytestmark = pytest.mark.slow
 DIRECTORIES = sorted(log.parent for log in LAB.glob("*/corosync-pve1.log.gz"))
 WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
 EXAMPLES = [recording.directory for recording in list_recordings()]
+SAMPLE = [SHIPPED / "packet-loss", SHIPPED / "recovery", WITH_DATABASES[0]]
 
 MEMBERSHIP_LINE = re.compile(
     r"^(\w+ \d+ [\d:.]+|\S+T\S+) .*A new membership \((\w+\.\w+)\) was formed\."
@@ -61,7 +62,7 @@ class LabRecording:
 
 @pytest.fixture(
     scope="module",
-    params=[*EXAMPLES, *mark_all_but(WITH_DATABASES, DIRECTORIES, pytest.mark.nightly)],
+    params=mark_all_but(SAMPLE, [*EXAMPLES, *DIRECTORIES], pytest.mark.nightly),
     ids=lambda folder: folder.name,
 )
 def lab(request: pytest.FixtureRequest) -> LabRecording:
@@ -172,7 +173,9 @@ def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecordin
     assert {int(seq, 16) for text in lists for seq in text.split()} == asked
 
 
-@pytest.mark.parametrize("lab", WITH_DATABASES, indirect=True, ids=lambda folder: folder.name)
+@pytest.mark.parametrize(
+    "lab", mark_all_but(SAMPLE, WITH_DATABASES, pytest.mark.nightly), indirect=True, ids=lambda folder: folder.name
+)
 @pytest.mark.parametrize("node", [1, 2, 3])
 def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node: int, tmp_path: Path) -> None:
     conf = (lab.folder / "corosync.conf").read_bytes()

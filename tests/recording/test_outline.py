@@ -3,12 +3,15 @@
 import pytest
 
 from tests.recording.recordings import SHIPPED
+from tests.tiers import mark_all_but
 from totemviz.explain.report import build_explain_report
 from totemviz.recording.input_files import InputOpener
 
+NAMES = sorted(path.name for path in SHIPPED.iterdir() if path.is_dir())
+
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sorted(path.name for path in SHIPPED.iterdir() if path.is_dir()))
+@pytest.mark.parametrize("name", mark_all_but({"hung-disk", "lost-write", "packet-loss"}, NAMES, pytest.mark.nightly))
 def test_outline_gives_the_same_report(name: str) -> None:
     paths = [str(path) for pattern in ("*.pcap.gz", "authkey", "*.conf") for path in (SHIPPED / name).glob(pattern)]
     with InputOpener() as opener:

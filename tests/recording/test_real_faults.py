@@ -35,15 +35,17 @@ NODES_BY_STATE = {
 """All nodes that are ever in a state, for the captures in each directory."""
 
 
-def read_spans(directory: Path) -> list[Span]:
+def read_spans(directory: Path, *, is_outline: bool = False) -> list[Span]:
     keys = Keyring.load(list(directory.glob("authkey")))
-    return collect_spans(load_recording(sorted(directory.glob("*.pcap.gz")), keys).notable_events)
+    return collect_spans(
+        load_recording(sorted(directory.glob("*.pcap.gz")), keys, is_outline=is_outline).notable_events
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("directory", NODES_BY_STATE, ids=lambda directory: directory.name)
 def test_states_belong_to_the_right_nodes(directory: Path) -> None:
-    spans = read_spans(directory)
+    spans = read_spans(directory, is_outline=True)
     expected = NODES_BY_STATE[directory]
     assert {state: {span.node for span in spans if span.state is state} for state in expected} == expected
 

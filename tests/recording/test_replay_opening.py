@@ -11,6 +11,7 @@ from tests.commands import run_totemviz
 from tests.recording.capture_files import read_frames, write_frames
 from tests.recording.recordings import CAPTURES, LOST, SETTINGS, SHIPPED, SUBSETS, open_paths
 from tests.recording.timelines import collect_spans
+from tests.tiers import mark_all_but
 from tests.views.cluster.ring_reader import SMALL, draw, read_node
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import DatagramDropped, DatagramSent
@@ -36,7 +37,11 @@ def find_next_message(session: Session) -> int:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("captures", SUBSETS, ids=lambda paths: "+".join(path.name[:4] for path in paths))
+@pytest.mark.parametrize(
+    "captures",
+    mark_all_but([SUBSETS[1], SUBSETS[4]], SUBSETS, pytest.mark.nightly),
+    ids=lambda paths: "+".join(path.name[:4] for path in paths),
+)
 def test_any_captures_show_each_loss_and_open_before_the_first(captures: tuple[Path, ...]) -> None:
     session = open_paths([*captures, *SETTINGS])
     spans = collect_spans(session.timeline)
@@ -175,9 +180,9 @@ def test_short_names_keep_what_identifies_a_node() -> None:
     ("name", "state"),
     [
         ("one-write", State.FILE_WRITTEN),
-        ("recovery", State.WRITE_RECOVERED),
-        ("catch-up", State.CAUGHT_UP),
-        ("lost-write", State.WRITE_LOST),
+        pytest.param("recovery", State.WRITE_RECOVERED, marks=pytest.mark.nightly),
+        pytest.param("catch-up", State.CAUGHT_UP, marks=pytest.mark.nightly),
+        pytest.param("lost-write", State.WRITE_LOST, marks=pytest.mark.nightly),
         ("lost-write-returns", State.WRITE_RESTORED),
     ],
 )

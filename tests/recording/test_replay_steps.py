@@ -35,6 +35,7 @@ from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.context import RenderContext
 
 MAX_PRESSES = 70
+SAMPLED_RECORDINGS = [find_recording(name) for name in ("one-write", "packet-loss", "recovery")]
 
 
 def list_links(steps: list[Step], state: State) -> list[Step]:
@@ -43,7 +44,11 @@ def list_links(steps: list[Step], state: State) -> list[Step]:
 
 @pytest.mark.parametrize(
     "captures",
-    mark_all_but([SUBSETS[0]], SUBSETS, pytest.mark.slow),
+    [
+        SUBSETS[0],
+        *(pytest.param(subset, marks=pytest.mark.nightly) for subset in SUBSETS[1:-1]),
+        pytest.param(SUBSETS[-1], marks=pytest.mark.slow),
+    ],
     ids=lambda paths: "+".join(path.name[:4] for path in paths),
 )
 def test_first_of_three_losses_is_shown_with_its_repair(captures: tuple[Path, ...]) -> None:
@@ -193,7 +198,11 @@ def test_outcome_of_a_healthy_capture_counts_its_messages() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("recording", list_recordings(), ids=lambda recording: recording.name)
+@pytest.mark.parametrize(
+    "recording",
+    mark_all_but(SAMPLED_RECORDINGS, list_recordings(), pytest.mark.nightly),
+    ids=lambda recording: recording.name,
+)
 def test_each_sent_message_is_drawn_and_each_phase_has_one_step(recording: ExampleRecording) -> None:
     session = recording.open_session()
     session.seek(0, 0)

@@ -7,7 +7,6 @@ from typing import NamedTuple
 import pytest
 
 from tests.recording.wire_tap import WireTap, write_packets
-from tests.tiers import mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import WORLD, DatagramSent, Event
 from totemviz.events.status import State, Status
@@ -106,8 +105,16 @@ def has_occurred(time_ns: int, claim: Fact, truth: list[tuple[int, Fact]]) -> bo
     return any(fact == claim and abs(true_ns - time_ns) <= TOLERANCE_NS for true_ns, fact in truth)
 
 
+TIERS = {
+    "lost message": (),
+    "lost idle token": (),
+    "lost busy token": pytest.mark.slow,
+    "node returns": pytest.mark.slow,
+}
+
+
 @pytest.mark.parametrize(
-    "case", mark_all_but([CASES["lost message"], CASES["lost idle token"]], CASES.values(), pytest.mark.slow), ids=CASES
+    "case", [pytest.param(case, id=name, marks=TIERS.get(name, pytest.mark.nightly)) for name, case in CASES.items()]
 )
 def test_replay_has_the_facts_of_the_simulation(case: Case, tmp_path: Path) -> None:
     faults = tuple(case.faults.split("; "))

@@ -3,6 +3,8 @@
 import os
 import re
 from collections.abc import Iterable
+from fnmatch import fnmatch
+from functools import cache
 from itertools import combinations, product
 from pathlib import Path
 from typing import NamedTuple
@@ -13,6 +15,7 @@ from tests.explain.reading import open_logs
 from tests.recording.recordings import SHIPPED
 from tests.recording.timelines import collect_spans
 from tests.recording.wire_tap import WireTap, write_packets
+from tests.tiers import mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State
 from totemviz.explain.incidents import RecordedIncidents
@@ -33,7 +36,9 @@ START_NS = 8 * SECOND
 
 def read_spans(paths: Iterable[Path], state: State = State.PMXCFS_SYNCING) -> list[Span]:
     with InputOpener() as opener:
-        spans = collect_spans(opener.open_inputs(map(str, paths)).merged.notable_events)
+        inputs = opener.open_inputs(map(str, paths))
+        inputs.needs_packets = False
+        spans = collect_spans(inputs.merged.notable_events)
     return [span for span in spans if span.state is state]
 
 
@@ -50,6 +55,11 @@ def name_nodes(state: State, inputs: Inputs) -> set[str]:
     """Return the names of the nodes that have been in a state."""
     cluster = RecordedIncidents(inputs.merged).state
     return {cluster.nodes[span.node].info.name for span in cluster.spans if span.state is state}
+
+
+def list_cuts(lines: list[str], *, exhaustive: bool) -> list[int]:
+    """Return how many lines to keep of a log. The sample has the cuts right after the start of a synchronization."""
+    return [end for end in range(1, len(lines)) if exhaustive or "starting data syncronisation" in lines[end - 1]]
 
 
 def list_waits(spans: list[Span]) -> list[tuple[int, tuple[int, ...]]]:
@@ -158,11 +168,11 @@ def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("host", ["pve1", "pve2"])
-def test_real_log_that_ends_during_an_ordinary_synchronization_shows_no_stall(host: str) -> None:
+def test_real_log_that_ends_during_an_ordinary_synchronization_shows_no_stall(host: str, exhaustive: bool) -> None:
     texts = {path.stem: path.read_text() for path in (SHIPPED / "catch-up").glob("*.log")}
     lines = texts.pop(host).splitlines(keepends=True)
     assert any("starting data syncronisation" in line for line in lines)
-    for end in range(1, len(lines)):
+    for end in list_cuts(lines, exhaustive=exhaustive):
         assert not find_nodes(State.PMXCFS_SYNCING, "".join(lines[:end]), *texts.values()), lines[end - 1]
 
 
@@ -200,31 +210,51 @@ CASES = {
 }
 
 
+def build_world(case: Case) -> World:
+    options = ClusterOptions(nodes=case.nodes, ha=True, fault=tuple(case.faults.split("; ")), totem=case.totem)
+    return World(*build_scenario(options))
+
+
+def format_logs(world: World) -> dict[str, str]:
+    """Return the text of each node's log, by file name."""
+    logs = {f"pve{node}.log": "" for node in world.hosts}
+    for line in iter_log_lines(world.timeline):
+        if line.time_ns > START_NS and f"{line.node}.log" in logs:
+            logs[f"{line.node}.log"] += f"{format_log_line(line, world.epoch_s)}\n"
+    return logs
+
+
 def record(case: Case, directory: Path) -> list[Span]:
     """Write the log and the capture of each node of a simulation, and return its synchronizations."""
-    options = ClusterOptions(nodes=case.nodes, ha=True, fault=tuple(case.faults.split("; ")), totem=case.totem)
-    world = World(*build_scenario(options))
+    world = build_world(case)
     tap = WireTap(world)
     tap.run_until(case.end_s * SECOND)
-    lines = [line for line in iter_log_lines(world.timeline) if line.time_ns > START_NS]
+    for name, text in format_logs(world).items():
+        (directory / name).write_text(text)
+        os.utime(directory / name, (world.epoch_s + 3600,) * 2)  # The lines have no year.
     for node in world.hosts:
-        text = "".join(f"{format_log_line(line, world.epoch_s)}\n" for line in lines if line.node == f"pve{node}")
-        log = directory / f"pve{node}.log"
-        log.write_text(text)
-        os.utime(log, (world.epoch_s + 3600,) * 2)  # The lines have no year.
         packets = [packet for packet in tap.packets if packet.seen_by == node and packet.time_ns > START_NS]
         write_packets(directory / f"pve{node}.pcapng", packets, world.epoch_s * SECOND)
     return [span for span in collect_spans(world.timeline) if span.state is State.PMXCFS_SYNCING]
 
 
-def record_logs(case: Case, directory: Path, pattern: str) -> Inputs:
+@cache
+def simulate_logs(case: Case) -> dict[str, str]:
+    world = build_world(case)
+    world.run_until(case.end_s * SECOND)
+    return format_logs(world)
+
+
+def record_logs(case: Case, pattern: str) -> Inputs:
     """Simulate a case, and open the logs whose names match a pattern."""
-    record(case, directory)
-    return open_logs(*map(Path.read_text, sorted(directory.glob(pattern))))
+    return open_logs(*(text for name, text in simulate_logs(case).items() if fnmatch(name, pattern)))
+
+
+SAMPLED_CASES = CASES["power loss during a restart"], CASES["the lowest ID is blocked"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+@pytest.mark.parametrize("case", mark_all_but(SAMPLED_CASES, CASES.values(), pytest.mark.nightly), ids=CASES)
 def test_simulated_files_show_who_waits_for_whom(case: Case, tmp_path: Path) -> None:
     truth = record(case, tmp_path)
     logs = [path for path in sorted(tmp_path.glob("*.log")) if path.stat().st_size]
@@ -245,15 +275,14 @@ def test_simulated_files_show_who_waits_for_whom(case: Case, tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_log_that_ends_during_an_ordinary_restart_shows_no_stall(tmp_path: Path) -> None:
-    record(Case(RESTART, 0, end_s=25), tmp_path)
-    texts = {path.stem: path.read_text() for path in tmp_path.glob("*.log")}
+def test_log_that_ends_during_an_ordinary_restart_shows_no_stall(exhaustive: bool) -> None:
+    texts = {name.removesuffix(".log"): text for name, text in simulate_logs(Case(RESTART, 0, end_s=25)).items()}
     for host, text in texts.items():
         lines = text.splitlines(keepends=True)
         assert any("starting data syncronisation" in line for line in lines)
         others = [texts[other] for other in texts if other != host]
         unrelated = f"Nov 14 22:17:01 {host} corosync[77]:   [KNET  ] pmtud: Global data MTU changed to: 1397\n"
-        for end, later, logs in product(range(1, len(lines)), ("", unrelated), ([], others)):
+        for end, later, logs in product(list_cuts(lines, exhaustive=exhaustive), ("", unrelated), ([], others)):
             assert not find_nodes(State.PMXCFS_SYNCING, "".join(lines[:end]) + later, *logs), lines[end - 1]
 
 
@@ -267,7 +296,11 @@ UNCLEAR_CASES = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", UNCLEAR_CASES.values(), ids=UNCLEAR_CASES)
+@pytest.mark.parametrize(
+    "case",
+    mark_all_but([UNCLEAR_CASES["the ring is slow"]], UNCLEAR_CASES.values(), pytest.mark.nightly),
+    ids=UNCLEAR_CASES,
+)
 def test_no_other_member_is_blamed(case: Case, tmp_path: Path) -> None:
     record(case, tmp_path)
     for path in list(tmp_path.glob("*.log")):
@@ -300,16 +333,16 @@ DEAD_NODE = Case("pause node=3 process=pmxcfs duration=100s at=10s; power_loss n
 
 
 @pytest.mark.slow
-def test_dead_node_is_not_taken_for_the_blocked_member(tmp_path: Path) -> None:
-    inputs = record_logs(DEAD_NODE, tmp_path, "pve[12].log")
+def test_dead_node_is_not_taken_for_the_blocked_member() -> None:
+    inputs = record_logs(DEAD_NODE, "pve[12].log")
     assert name_nodes(State.PMXCFS_BLOCKED, inputs) == {"node 3"}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("pattern", "removed"), [("pve1.log", "node 3"), ("pve[12].log", "pve3")])
-def test_healthy_node_that_ha_misses_is_not_reported_as_removed(pattern: str, removed: str, tmp_path: Path) -> None:
+def test_healthy_node_that_ha_misses_is_not_reported_as_removed(pattern: str, removed: str) -> None:
     case = Case(f"{hang(3, 2)}; power_loss node=3 at=37s", 3, end_s=60)
-    assert name_nodes(State.REMOVED, record_logs(case, tmp_path, pattern)) == {removed}
+    assert name_nodes(State.REMOVED, record_logs(case, pattern)) == {removed}
 
 
 @pytest.mark.slow
@@ -333,20 +366,20 @@ COROSYNC_RESTART = Case(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("case", "name"), [(SHORT_STALL, "pve2.log"), (COROSYNC_RESTART, "pve1.log")])
-def test_opening_does_not_repeat_its_first_clause(case: Case, name: str, tmp_path: Path) -> None:
-    incidents = RecordedIncidents(record_logs(case, tmp_path, name).merged)
+def test_opening_does_not_repeat_its_first_clause(case: Case, name: str) -> None:
+    incidents = RecordedIncidents(record_logs(case, name).merged)
     first, rest = incidents.summarize(incidents.ranked[0]).lower().split(". ", 1)
     assert first not in rest
 
 
 @pytest.mark.slow
-def test_stall_has_a_hint_if_no_member_is_named(tmp_path: Path) -> None:
-    report = render_json(build_explain_report(record_logs(SHORT_STALL, tmp_path, "*.log")))
+def test_stall_has_a_hint_if_no_member_is_named() -> None:
+    report = render_json(build_explain_report(record_logs(SHORT_STALL, "*.log")))
     assert any("disk" in hint for hint in report["hints"])
 
 
 @pytest.mark.slow
-def test_reset_of_the_observer_does_not_end_a_lost_connection(tmp_path: Path) -> None:
-    inputs = record_logs(DEAD_NODE, tmp_path, "pve1.log")
+def test_reset_of_the_observer_does_not_end_a_lost_connection() -> None:
+    inputs = record_logs(DEAD_NODE, "pve1.log")
     (loss,) = (span for span in collect_spans(inputs.merged.notable_events) if span.state is State.KNET_DOWN)
     assert format_duration(loss.get_duration_ns(loss.end_ns)) not in build_explain_report(inputs).headline

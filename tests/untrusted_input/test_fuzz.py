@@ -20,9 +20,10 @@ def private_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "count"), [(name, 1 if name == "keys" else 8) for name in FUZZ_TARGETS])
-def test_mutated_inputs_are_handled_cleanly(name: str, count: int, tmp_path: Path) -> None:
-    for number in range(count):
+@pytest.mark.parametrize("name", FUZZ_TARGETS)
+def test_mutated_inputs_are_handled_cleanly(name: str, tmp_path: Path, exhaustive: bool) -> None:
+    count = 8 if exhaustive else 2
+    for number in range(1 if name == "keys" else count):
         data = fuzz.generate_input(FUZZ_TARGETS[name], Random(f"{name}/{number}"))
         assert fuzz.run_input(FUZZ_TARGETS[name], data, tmp_path) == ("", ""), data
 

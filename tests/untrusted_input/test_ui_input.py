@@ -54,10 +54,11 @@ async def test_huge_paste_is_truncated_and_sanitized(app, command_id):
 
 @pytest.mark.parametrize("key", ["ctrl+p", "x", "s", "?", "escape"])
 @pytest.mark.slow
-async def test_dialogs_survive_tiny_window(app, key):
+async def test_dialogs_survive_tiny_window(app, key, exhaustive):
+    widths = range(2, 13) if exhaustive else (2, 5, 9)
     async with drive(app, (12, 4)) as user:
         await user.press(key, "a")
-        for size in ((1, 1), (300, 1), *((width, 4) for width in range(2, 13))):
+        for size in ((1, 1), (300, 1), *((width, 4) for width in widths)):
             await user.resize(*size)
         await user.press("down", "escape", "escape")
         assert app.is_running
