@@ -11,7 +11,10 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.interop.quorum_probe import BRIDGE_SETUP, PARALLEL_CLUSTERS, DaemonHost
+from tests.interop.quorum_probe import BRIDGE_SETUP, DaemonHost
+
+PARALLEL_CLUSTERS = 7
+"""Each cluster has only two nodes, and spends most of its time waiting."""
 
 RELOAD_ALL = """
 corosync -f -c "$0" &

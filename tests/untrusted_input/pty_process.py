@@ -7,8 +7,8 @@ import signal
 import struct
 import sys
 import time
-from collections import defaultdict
 from collections.abc import Callable, Mapping
+from itertools import pairwise
 from typing import Self
 
 from rich.cells import cell_len
@@ -27,7 +27,7 @@ TEXTUAL_SEQUENCES = re.compile(
 )
 """The escape sequences that Textual and totemviz send on purpose."""
 
-CURSOR_MOVEMENT = re.compile(r"\x1b\[(\d+);(\d+)H")
+CURSOR_MOVEMENT = re.compile(rb"\x1b\[(\d+);(\d+)H")
 LEAVE_ALTERNATE_SCREEN = "\x1b[?1049l"
 
 ESCAPE = "\x1b[27u"
@@ -42,6 +42,20 @@ POLL_INTERVAL_S = 0.05
 
 MAX_DRAIN_S = 1.0
 """How long a wait reads continuous output before it checks its condition again."""
+
+
+type Cells = dict[int, dict[int, str]]
+"""The characters on a screen, by row and then by column."""
+
+
+def paint(cells: Cells, row: int, column: int, output: bytes) -> None:
+    """Apply the output that follows a cursor movement."""
+    text = TEXTUAL_SEQUENCES.sub("", output.decode("utf-8", "replace")).replace("\r", "")
+    for y, line in enumerate(text.split("\n"), row):
+        x = column if y == row else 1
+        for character in line:
+            cells.setdefault(y, {})[x] = character
+            x += 1 if character.isascii() else cell_len(character)
 
 
 class PtyProcess:
@@ -59,6 +73,8 @@ class PtyProcess:
         self.started_s = self.painted_s = time.perf_counter()
         self.status: int | None = None
         self._pressed_at = 0
+        self._cells: Cells = {}
+        self._painted_bytes = 0
         # Pass os.environ explicitly, because readline adds COLUMNS and LINES to the C environment.
         environment = {**os.environ, "TERM": "xterm-256color", "TOTEMVIZ_TOUR": "false", **(env or {})}
         self.pid, self._file = pty.fork()
@@ -79,14 +95,13 @@ class PtyProcess:
     @property
     def screen(self) -> str:
         """The text that a Textual app currently shows, rebuilt from the cursor movements in its output."""
-        cells: defaultdict[int, dict[int, str]] = defaultdict(dict)
-        _, *parts = CURSOR_MOVEMENT.split(self.output.decode("utf-8", "replace"))
-        for row, column, text in zip(parts[::3], parts[1::3], parts[2::3], strict=True):
-            for y, line in enumerate(TEXTUAL_SEQUENCES.sub("", text).replace("\r", "").split("\n"), int(row)):
-                x = int(column) if y == int(row) else 1
-                for character in line:
-                    cells[y][x] = character
-                    x += 1 if character.isascii() else cell_len(character)
+        movements = list(CURSOR_MOVEMENT.finditer(self.output, self._painted_bytes))
+        for movement, following in pairwise(movements):
+            paint(self._cells, *map(int, movement.groups()), self.output[movement.end() : following.start()])
+            self._painted_bytes = following.start()
+        cells = {y: dict(line) for y, line in self._cells.items()}
+        if movements:  # The latest output might be incomplete, so it is painted on a copy.
+            paint(cells, *map(int, movements[-1].groups()), self.output[movements[-1].end() :])
         return "\n".join("".join(line[x] for x in sorted(line)) for _, line in sorted(cells.items()))
 
     def press(self, keys: str) -> None:
