@@ -65,9 +65,10 @@ LIMITS_BY_SECTION = {
             format_size(input_limits.MAX_INPUT_BYTES),
         ),
         (
-            f"The same, if they are compressed with bzip2, or expand {input_limits.MAX_COMPRESSION_RATIO}-fold or more",
+            f"The same, if they expand more than {input_limits.MAX_COMPRESSION_RATIO}-fold",
             format_size(input_limits.MAX_HIGHLY_COMPRESSED_BYTES),
         ),
+        ("The same, if they are compressed with bzip2", format_size(input_limits.MAX_BZIP2_BYTES)),
         ("Packets before the first corosync packet in a capture", capture_probe.MAX_LEADING_FRAMES),
         ("UDP packets among those, including ones that no key decrypts", capture_probe.MAX_LEADING_DATAGRAMS),
         ("Unreadable packets in a row. The rest of the capture is ignored.", unreadable_packets.MAX_UNREADABLE_RUN),

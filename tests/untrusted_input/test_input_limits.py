@@ -125,7 +125,7 @@ def test_slow_format_is_decompressed_once_unless_it_is_large_or_damaged(compress
 def test_lower_limit_applies_to_bzip2(tmp_path, monkeypatch):
     path = write(tmp_path / "a", COMPRESSORS["bzip2"](VALID_CAPTURE))
     for excess in 0, 1:
-        monkeypatch.setattr(input_limits, "MAX_HIGHLY_COMPRESSED_BYTES", len(VALID_CAPTURE) - excess)
+        monkeypatch.setattr(input_limits, "MAX_BZIP2_BYTES", len(VALID_CAPTURE) - excess)
         assert is_accepted(path) == (not excess)
 
 

@@ -10,10 +10,9 @@ MAX_INPUT_BYTES = 2 << 30
 
 MAX_COMPRESSION_RATIO = 200
 MAX_HIGHLY_COMPRESSED_BYTES = 128 << 20
-"""The limit for data that is compressed by more than `MAX_COMPRESSION_RATIO`, or with bzip2.
-
-Otherwise, a small file could take many seconds to reach `MAX_INPUT_BYTES`. bzip2 would take most of a minute.
-"""
+"""The limit for data that is compressed by more than `MAX_COMPRESSION_RATIO`, because a small file must be cheap."""
+MAX_BZIP2_BYTES = 64 << 20
+"""The limit for data that is compressed with bzip2, which would take minutes to reach `MAX_INPUT_BYTES`."""
 
 MAX_FILLER_LINES = 50_000
 MAX_FILLER_CHARS = 16 << 20
@@ -50,12 +49,18 @@ class SizeMeter:
                 "after decompression. Pass only the part that covers the incident."
             )
         is_highly_compressed = self.content_bytes > MAX_COMPRESSION_RATIO * self._stored_bytes
-        if (self.content_bytes if is_highly_compressed else self._bzip2_content_bytes) > MAX_HIGHLY_COMPRESSED_BYTES:
-            kind = f"data that expands {MAX_COMPRESSION_RATIO}-fold or more" if is_highly_compressed else "bzip2"
-            raise InputLimitError(
-                f"{name}: The input is too large. The limit for {kind} is {MAX_HIGHLY_COMPRESSED_BYTES >> 20} MiB "
-                "after decompression. If you trust the file, decompress it first."
-            )
+        if is_highly_compressed and self.content_bytes > MAX_HIGHLY_COMPRESSED_BYTES:
+            kind = f"data that expands more than {MAX_COMPRESSION_RATIO}-fold"
+            raise _describe_compression_limit(name, kind, MAX_HIGHLY_COMPRESSED_BYTES)
+        if self._bzip2_content_bytes > MAX_BZIP2_BYTES:
+            raise _describe_compression_limit(name, "bzip2", MAX_BZIP2_BYTES)
+
+
+def _describe_compression_limit(name: str, kind: str, max_bytes: int) -> InputLimitError:
+    return InputLimitError(
+        f"{name}: The input is too large. The limit for {kind} is {max_bytes >> 20} MiB after decompression. "
+        "If you trust the file, decompress it first."
+    )
 
 
 def limit_filler(blocks: Iterable[str], content: re.Pattern[str], name: str, noun: str) -> Iterator[str]:
