@@ -1,14 +1,18 @@
 """Fixtures that make the tests of the UI independent of the computer and of its speed."""
 
+from functools import cache
 from pathlib import Path
 
 import pytest
 from textual.screen import Screen
 from textual.widgets import Input
 
+from totemviz.activities.lessons import loader
 from totemviz.tui import start_screen as start
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.workspace import playback
+
+parse_lesson_once = cache(loader.parse_lesson)
 
 
 @pytest.fixture(autouse=True)
@@ -27,6 +31,12 @@ def no_timing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 3600.0)
     monkeypatch.setattr(playback, "PRESS_BUDGET_S", 3600.0)
     monkeypatch.setattr(start, "FRAME_INTERVAL_S", 3600.0)
+
+
+@pytest.fixture(autouse=True)
+def shared_lessons(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Parse each lesson only once, because every app that shows the course loads all of them."""
+    monkeypatch.setattr(loader, "parse_lesson", parse_lesson_once)
 
 
 @pytest.fixture(autouse=True)

@@ -1,12 +1,18 @@
 """Helpers that open, present, and read a talk in the app."""
 
 import shutil
+from functools import cache
 from pathlib import Path
 
+from tests.examples.talk_script import Lecturer
 from tests.tui.harness import User
+from tests.tui.sessions import started
 from totemviz.examples.demos import find_talk_path
 from totemviz.session.storage.scenario_input import open_scenario_file
-from totemviz.session.storage.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.talk import Look, Talk
+from totemviz.sim.interventions import SendMessage
+from totemviz.sim.scenario_files import dump_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.talk import slides
 from totemviz.views.drawing.palette import create_palette
@@ -23,6 +29,26 @@ def open_file(path: Path | str) -> TotemvizApp:
 
 def open_copy_of_talk() -> TotemvizApp:
     return open_file(shutil.copy(find_talk_path(), "talk.toml"))
+
+
+@cache
+def _render_short_talk() -> str:
+    lecturer = Lecturer()
+    lecturer.session = started()
+    lecturer.session.talk = Talk("Four messages")
+    for number in range(1, 5):
+        lecturer.act(SendMessage(node=1, number=number))
+        lecturer.step_to("Outcome")
+        lecturer.keep(f"Message {number}", "", {})
+    lecturer.look = Look("timeline")
+    lecturer.keep("All messages", "", {})
+    return dump_scenario(serialize_session(lecturer.session))
+
+
+def open_short_talk() -> TotemvizApp:
+    """Open `talk.toml` with five chapters, of which the last has one slide. It opens faster than the bundled talk."""
+    Path("talk.toml").write_text(_render_short_talk(), encoding="utf-8")
+    return open_file("talk.toml")
 
 
 def get_place(user: User) -> tuple[int, int] | None:

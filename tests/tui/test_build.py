@@ -14,13 +14,14 @@ from tests.activities.exercises.samples import WRONG, check_quickly_in_child
 from tests.activities.puzzles.solutions import LEVELS
 from tests.tui.harness import TIMEOUT_S, User, drive
 from tests.tui.lesson_player import read_boxes
-from tests.tui.snapshots import matches
+from tests.tui.snapshots import assert_matches_at_sizes
 from totemviz.activities.exercises.catalog import EXERCISES, STARTER, assemble_solution
 from totemviz.activities.exercises.course import Course, Phase
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.exercises import screen
 
 FILE = Path("my_totem.py")
+SIZES = [(80, 24), (120, 40), (200, 60)]
 
 
 @pytest.fixture(autouse=True)
@@ -153,10 +154,9 @@ async def test_finale_shows_the_code_beside_the_rack_and_ends_with_a_lesson() ->
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
-async def test_screens(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
-    async with build(STARTER, size) as (user, course):
-        assert matches(user, snapshot, "task"), user.text
+async def test_screens(snapshot: SnapshotAssertion) -> None:
+    async with build(STARTER) as (user, course):
+        await assert_matches_at_sizes(user, snapshot, "task", SIZES)
         for number in range(1, len(EXERCISES)):
             await save(user, STARTER + assemble_solution(number))
             assert (course.exercise, course.phase) == (number, Phase.PASSED)
@@ -165,10 +165,10 @@ async def test_screens(size: tuple[int, int], snapshot: SnapshotAssertion) -> No
         await user.press("end")
         assert "last_aru" not in user.text  # The goal doesn't give the solution away.
         await save(user, WRONG["one-reading"].source)
-        assert matches(user, snapshot, "failure"), user.text
+        await assert_matches_at_sizes(user, snapshot, "failure", SIZES)
         await save(user, assemble_solution())
         await user.press("enter", *["right"] * 2)
-        assert matches(user, snapshot, "finale"), user.text
+        await assert_matches_at_sizes(user, snapshot, "finale", SIZES)
 
 
 @pytest.mark.slow

@@ -157,13 +157,15 @@ async def test_fault_key_and_enter_cut_the_power_and_then_restore_it(subject_key
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("keys", "nodeid"), [("xx", 3), ("nxx", 1), ("xdisk", 3), ("3x", 3)])
-async def test_second_key_or_another_view_lists_all_faults(keys: str, nodeid: int) -> None:
+async def test_second_key_or_another_view_lists_all_faults() -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
-        await user.press(*keys)
-        assert isinstance(user.app.screen, FaultMenu)
-        assert user.app.screen.nodeid == nodeid
-        assert user.app.screen.query_one("Input").value == keys.rpartition("x")[2]
+        for keys, nodeid in ("xx", 3), ("xdisk", 3), ("3x", 3), ("1nxx", 1):
+            await user.press(*keys)
+            assert isinstance(user.app.screen, FaultMenu), keys
+            assert user.app.screen.nodeid == nodeid
+            assert user.app.screen.query_one("Input").value == keys.rpartition("x")[2]
+            await user.press("escape")
+            assert user.app.screen is user.simulator
 
 
 def test_only_node_is_not_offered_a_repair() -> None:

@@ -247,7 +247,7 @@ async def test_dial_from_the_start_screen_uses_only_the_users_own_cluster(kind: 
     scenario, conf = build_scenario(ClusterOptions(nodes=2, ha=False))
     simulation = Simulation(scenario, conf)
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
-        user.app.call_later(user.workspace.open, simulation, boot=False, is_example=kind == "example")
+        user.app.call_later(lambda: user.workspace.open(simulation, boot=False, is_example=kind == "example"))
         await user.wait_until(lambda: user.app.screen is user.simulator)
         if kind == "demo":
             user.workspace.playback.start_demo(20 * SECOND)

@@ -77,13 +77,13 @@ async def test_the_help_finds_a_field() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("width", [45, 48, 54, 80])
-async def test_a_suggested_comparison_does_not_displace_it_in_the_footer(width) -> None:
-    async with drive(
-        TotemvizApp(simulate(5.1, do.InjectDiskFault(at=at(5), node=3, fault="stuck"))), (width, 24)
-    ) as user:
+async def test_a_suggested_comparison_does_not_displace_it_in_the_footer() -> None:
+    session = simulate(5.1, do.InjectDiskFault(at=at(5), node=3, fault="stuck"))
+    async with drive(TotemvizApp(session), (80, 24)) as user:
         assert user.workspace.suggested_model
-        assert "i inspect" in user.lines[-1]
+        for width in 80, 54, 48, 45:
+            await user.resize(width, 24)
+            assert "i inspect" in user.lines[-1]
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.tui.harness import User, drive, open_sandbox
-from tests.tui.talk_user import SIZE, get_place, list_titles, open_copy_of_talk, open_file, step, watch_chapter
+from tests.tui.talk_user import SIZE, get_place, list_titles, open_file, open_short_talk, step, watch_chapter
 from totemviz.sim.scenario_files import load_scenario
 
 
@@ -36,7 +36,7 @@ async def open_a_recording(user: User) -> None:
 
 @pytest.mark.slow
 async def test_a_run_without_a_rule_is_a_detour_too_and_quitting_from_it_asks_about_the_talk():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press(">", "o", "pagedown")
         place = get_place(user)
         await switch_a_rule(user)
@@ -50,7 +50,7 @@ async def test_a_run_without_a_rule_is_a_detour_too_and_quitting_from_it_asks_ab
 
 @pytest.mark.slow
 async def test_quitting_saves_each_of_two_talks_to_its_own_file():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press("o")
         await keep_a_second_talk(user)
         await user.press("3", "pagedown")
@@ -65,7 +65,7 @@ async def test_quitting_saves_each_of_two_talks_to_its_own_file():
 
 @pytest.mark.slow
 async def test_a_talk_that_was_resumed_and_saved_is_not_asked_about():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press("o")
         await user.command("sandbox")
         await user.command("resume")
@@ -75,7 +75,7 @@ async def test_a_talk_that_was_resumed_and_saved_is_not_asked_about():
 
 @pytest.mark.slow
 async def test_only_a_recording_that_can_be_opened_again_is_a_detour():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press("o")
         await open_a_recording(user)
         recording = user.workspace.session
@@ -103,7 +103,7 @@ async def test_a_failed_autosave_is_still_known_after_a_detour(monkeypatch: pyte
 
 @pytest.mark.slow
 async def test_a_deleted_chapter_can_be_restored_after_a_detour():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         titles = list_titles(user)
         await user.press("t", "d", "escape")
         await switch_a_rule(user)
@@ -126,7 +126,7 @@ async def test_a_fault_does_not_change_a_deleted_chapter():
 
 @pytest.mark.slow
 async def test_a_remote_returns_from_the_start_screen():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press("pagedown", "escape")
         assert user.app.screen is not user.simulator
         await user.press("pagedown")

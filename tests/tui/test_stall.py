@@ -2,14 +2,17 @@
 
 import re
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import answer_question, finish_phase, open_lesson, play_live_task
-from tests.tui.snapshots import matches
+from tests.tui.snapshots import assert_matches_at_sizes
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.progress import ProgressStore
 from totemviz.activities.stall.disk_chain import Stage
@@ -27,6 +30,7 @@ from totemviz.tui.widgets.dialogs import PromptDialog
 from totemviz.units import MS, SECOND
 
 SMALL = (80, 24)
+SIZES = [(45, 30), SMALL, (120, 40), (200, 60)]
 LIVE_STEP_AND_RECORDING = """
 title = "From a live step to a recording"
 summary = "Is the recording drawn?"
@@ -83,6 +87,29 @@ def open_stall(settings: Settings | None = None) -> TotemvizApp:
 
 def list_stages(run: StallRun) -> list[Stage]:
     return [cluster.chain.stage for cluster in run.clusters]
+
+
+class FinishedStall(NamedTuple):
+    """A run whose disk was never released, with the time and the stages after each change. Tests must not change it."""
+
+    run: StallRun
+    changes: list[tuple[int, list[Stage]]]
+
+
+@cache
+def finish_stall(filesystem: FileSystem) -> FinishedStall:
+    run = StallRun(filesystem=filesystem)
+    run.toggle_disk()
+    changes = []
+    while not run.has_ended:
+        if run.tick():
+            changes.append((run.now_ns, list_stages(run)))
+    return FinishedStall(run, changes)
+
+
+def open_ending(filesystem: FileSystem = FileSystem.EXT4, settings: Settings | None = None) -> TotemvizApp:
+    run = finish_stall(filesystem).run
+    return TotemvizApp(settings=settings, on_start=lambda app: app.activities.stalls.open(run))
 
 
 async def skip_until(user: User, condition: Callable[[], object]) -> None:
@@ -155,12 +182,7 @@ def test_clock_never_speeds_up_without_notice_after_a_pause() -> None:
 
 @pytest.mark.slow
 async def test_slow_computer_slows_the_clock_and_shows_every_state(clock: FakeClock) -> None:
-    reference = StallRun()
-    reference.toggle_disk()
-    expected = []
-    while not reference.has_ended:
-        if reference.tick():
-            expected.append((reference.now_ns, list_stages(reference)))
+    expected = finish_stall(FileSystem.EXT4).changes
     async with drive(open_stall(), SMALL) as user:
         run = user.app.screen.run
         await user.press("x", "space")
@@ -174,15 +196,14 @@ async def test_slow_computer_slows_the_clock_and_shows_every_state(clock: FakeCl
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
-async def test_stall(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
-    async with drive(open_stall(), size) as user:
+async def test_stall(snapshot: SnapshotAssertion) -> None:
+    async with drive(open_stall(), SMALL) as user:
         run = user.app.screen.run
         await user.press("x")
         await skip_until(user, lambda: run.clusters[0].chain.stage is Stage.TIMED_OUT)
-        assert matches(user, snapshot, "timeout"), user.text
-        await skip_until(user, lambda: run.has_ended)
-        assert matches(user, snapshot, "ending"), user.text
+        await assert_matches_at_sizes(user, snapshot, "timeout", SIZES)
+    async with drive(open_ending(), SMALL) as user:
+        await assert_matches_at_sizes(user, snapshot, "ending", SIZES)
 
 
 @pytest.mark.slow
@@ -212,27 +233,25 @@ async def test_key_or_click_switches_the_file_system_of_the_lower_cluster() -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
-async def test_stall_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
-    async with drive(open_stall(), size) as user:
+async def test_stall_on_zfs(snapshot: SnapshotAssertion) -> None:
+    async with drive(open_stall(), SMALL) as user:
         await user.press("z", "x")
         run = user.app.screen.run
         await skip_until(user, lambda: run.clusters[0].chain.is_removed)
-        assert matches(user, snapshot, "log"), user.text
-        await skip_until(user, lambda: run.has_ended)
-        assert matches(user, snapshot, "ending"), user.text
+        await assert_matches_at_sizes(user, snapshot, "log", SIZES)
+    async with drive(open_ending(FileSystem.ZFS), SMALL) as user:
+        await assert_matches_at_sizes(user, snapshot, "ending", SIZES)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(45, 30), (80, 24)], ids="{0[0]}x{0[1]}".format)
-async def test_rescue_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
-    async with drive(open_stall(), size) as user:
+async def test_rescue_on_zfs(snapshot: SnapshotAssertion) -> None:
+    async with drive(open_stall(), SMALL) as user:
         await user.press("z", "x")
         run = user.app.screen.run
         await skip_until(user, lambda: run.clusters[1].chain.watchdog)
         await user.press("x")
         await skip_until(user, lambda: run.has_ended)
-        assert matches(user, snapshot, "ending"), user.text
+        await assert_matches_at_sizes(user, snapshot, "ending", [(45, 30), SMALL])
         await user.press("x")
         assert run.is_stalled
         assert "writes on C" in user.text
@@ -240,17 +259,13 @@ async def test_rescue_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion)
 
 @pytest.mark.slow
 async def test_ending_does_not_offer_a_key_that_the_user_has_reassigned() -> None:
-    async with drive(open_stall(Settings(keys={"step.next": "right,l"})), (120, 40)) as user:
-        await user.press("x")
-        await skip_until(user, lambda: user.app.screen.run.has_ended)
+    async with drive(open_ending(settings=Settings(keys={"step.next": "right,l"})), (120, 40)) as user:
         assert "Ctrl+P ▸ All lessons" in user.text
 
 
 @pytest.mark.slow
 async def test_ending_leads_to_the_lessons() -> None:
-    async with drive(open_stall(), SMALL) as user:
-        await user.press("x")
-        await skip_until(user, lambda: user.app.screen.run.has_ended)
+    async with drive(open_ending(), SMALL) as user:
         assert "l lessons" in user.lines[-1]
         await user.press("l", "enter")
         assert user.app.screen is user.simulator
@@ -258,15 +273,17 @@ async def test_ending_leads_to_the_lessons() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("setup_keys", [(), ("z",)], ids=["ext4", "zfs"])
-async def test_enter_opens_the_same_run_in_the_simulator_and_escape_returns(setup_keys: tuple[str, ...]) -> None:
+async def test_enter_opens_nothing_before_the_first_stall() -> None:
     async with drive(open_stall(), SMALL) as user:
-        await user.press(*setup_keys)
-        run = user.app.screen.run
         await user.press("enter")
-        assert isinstance(user.app.screen, StallScreen), "there is nothing to step through yet"
-        await user.press("x")
-        await skip_until(user, lambda: run.has_ended)
+        assert isinstance(user.app.screen, StallScreen)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("filesystem", [pytest.param(FileSystem.EXT4, marks=pytest.mark.nightly), FileSystem.ZFS])
+async def test_enter_opens_the_same_run_in_the_simulator_and_escape_returns(filesystem: FileSystem) -> None:
+    async with drive(open_ending(filesystem), SMALL) as user:
+        run = user.app.screen.run
         for cluster, keys in zip(run.clusters, (["up"], []), strict=True):
             await user.press("enter", *keys, "enter")
             await user.wait_until(lambda: not user.workspace.playback.is_booting)
@@ -331,7 +348,9 @@ async def test_rescue_that_is_too_early_or_too_late_gets_feedback_and_another_tr
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["domino", "hung-disk", "system-disk"])
+@pytest.mark.parametrize(
+    "name", mark_all_but(["system-disk"], ["domino", "hung-disk", "system-disk"], pytest.mark.nightly)
+)
 async def test_each_live_step_resumes_and_can_be_completed_by_hints(name: str) -> None:
     is_live = True
     while is_live:

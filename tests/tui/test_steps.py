@@ -157,31 +157,34 @@ def list_held_key_times_s(delay_s: float, count: int) -> list[float]:
     return [0.0, *(delay_s + number / 30 for number in range(count))]
 
 
+SPACE_PRESSES = [
+    (list_held_key_times_s(0.25, 20), 1),
+    (list_held_key_times_s(0.66, 21), 1),
+    (list_held_key_times_s(1 / 30, 3), 1),
+    ([0.0, 0.5, 0.53, 0.7, 0.7, 0.7, 0.73], 1),  # The connection delays some repeats.
+    ([*list_held_key_times_s(0.5, 10), 1.2], 2),
+    ([0.0, 0.0], 2),
+    ([0.0, 0.08], 2),
+    ([0.0, 0.4], 2),
+    ([0.0, 0.15, 0.3, 0.45], 4),
+]
+"""The times at which the terminal sends Space, and how many presses they are."""
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("times_s", "press_count"),
-    [
-        (list_held_key_times_s(0.25, 20), 1),
-        (list_held_key_times_s(0.66, 21), 1),
-        (list_held_key_times_s(1 / 30, 3), 1),
-        ([0.0, 0.5, 0.53, 0.7, 0.7, 0.7, 0.73], 1),  # The connection delays some repeats.
-        ([*list_held_key_times_s(0.5, 10), 1.2], 2),
-        ([0.0, 0.0], 2),
-        ([0.0, 0.08], 2),
-        ([0.0, 0.4], 2),
-        ([0.0, 0.15, 0.3, 0.45], 4),
-    ],
-)
-async def test_held_space_counts_as_one_press(monkeypatch, times_s: list[float], press_count: int) -> None:
+async def test_held_space_counts_as_one_press(monkeypatch) -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         toggles = []
         monkeypatch.setattr(user.workspace.playback, "toggle_play", lambda **options: toggles.append(options))
-        for time_s in times_s:
-            key = events.Key("space", " ")
-            key.time = time_s
-            user.app.post_message(key)
-        await user.settle()
-        assert len(toggles) == press_count
+        for times_s, press_count in SPACE_PRESSES:
+            for time_s in times_s:
+                key = events.Key("space", " ")
+                key.time = time_s
+                user.app.post_message(key)
+            await user.settle()
+            assert len(toggles) == press_count, times_s
+            toggles.clear()
+            await user.press("1")  # Another key ends the series.
 
 
 @pytest.mark.slow
@@ -198,7 +201,7 @@ async def test_held_space_repeats_in_a_text_field() -> None:
 
 @pytest.mark.slow
 def test_burst_after_a_single_press_is_not_a_held_key() -> None:
-    queue = open_sandbox().input_queue
+    queue = TotemvizApp().input_queue
     for time_s in 0.0, *[0.2] * 5:
         key = events.Key("right", None)
         key.time = time_s

@@ -17,6 +17,7 @@ from tests.tui.talk_user import (
     list_titles,
     open_copy_of_talk,
     open_file,
+    open_short_talk,
     step,
     watch_chapter,
 )
@@ -120,22 +121,22 @@ async def test_a_remote_shows_every_slide_in_both_directions():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("detour", [("m", "right"), ("x", "enter"), ("v",), ("4",), ("i",), ("home",), ("n",), ("c",)])
-async def test_one_key_returns_from_a_detour(detour):
+async def test_one_key_returns_from_a_detour():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press(">", "pagedown", "pagedown")
         before = user.lines
-        await user.press(*detour)
-        assert get_place(user) is None
-        assert "Detour" in user.lines[0]
-        await user.press("pagedown")
-        assert user.lines == before
-        assert user.workspace.unsaved_talk is None
+        for detour in "v", "4", "i", "home", "n", "c", "m right", "x enter":
+            await user.press(*detour.split())
+            assert get_place(user) is None, detour
+            assert "Detour" in user.lines[0]
+            await user.press("pagedown")
+            assert user.lines == before, detour
+            assert user.workspace.unsaved_talk is None
 
 
 @pytest.mark.slow
 async def test_the_arrow_key_stops_once_at_the_end_of_a_chapter():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press(">", "pageup")
         end = get_place(user)
         await user.press("right")
@@ -146,7 +147,7 @@ async def test_the_arrow_key_stops_once_at_the_end_of_a_chapter():
 
 @pytest.mark.slow
 async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press("pagedown", "o", "pageup", "pagedown")
         assert get_place(user) == (0, 2)
         await user.press("left", "o", "pageup", "pagedown")
@@ -161,7 +162,7 @@ async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
 
 @pytest.mark.slow
 async def test_undo_on_a_slide_reverses_hiding_and_leaves_the_run_alone():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         branches = user.workspace.simulation.branches
         await user.press("pagedown", "o", "pagedown", "o", ">", "u", "u", "u")
         assert (get_place(user), user.workspace.unsaved_talk) == ((0, 1), None)
@@ -190,7 +191,7 @@ async def test_the_start_screen_and_the_help_lead_to_talks():
 
 @pytest.mark.slow
 async def test_the_list_opens_on_the_current_chapter_and_every_edit_is_saved():
-    async with drive(open_copy_of_talk(), (80, 24)) as user:
+    async with drive(open_short_talk(), (80, 24)) as user:
         first, second, third, fourth, fifth = list_titles(user)
         await user.press(">", ">", "t", "d", "d")
         assert list_titles(user) == [first, second, fifth]
@@ -212,7 +213,7 @@ async def test_the_list_opens_on_the_current_chapter_and_every_edit_is_saved():
 @pytest.mark.slow
 @pytest.mark.parametrize(("keys", "is_saved"), [(("enter",), True), (("down", "enter"), False)])
 async def test_quitting_asks_about_unsaved_chapters(keys, is_saved):
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press("o", "q", "escape")
         assert user.app.return_code is None
         await user.press("q", *keys)
@@ -222,7 +223,7 @@ async def test_quitting_asks_about_unsaved_chapters(keys, is_saved):
 
 @pytest.mark.slow
 async def test_saving_keeps_a_file_that_has_changed_elsewhere():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         Path("talk.toml").write_text("seed = 5\n")
         await user.press("o", "ctrl+s")
         assert isinstance(user.app.screen, PromptDialog)
@@ -284,20 +285,21 @@ async def test_the_end_of_a_demo_keeps_its_outcome_after_reopening():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("word", ["talk", "slides", "bookmark"])
-async def test_the_palette_finds_talks_on_the_start_screen(word):
+@pytest.mark.parametrize(("chosen_id", "has_talk"), [("chapter.keep", False), ("talk.example", True)])
+async def test_the_palette_finds_talks_on_the_start_screen(chosen_id, has_talk):
     async with drive(TotemvizApp(start_screen=True), SIZE) as user:
-        found = {entry.title for entry in user.app._iter_palette_entries() if entry.rank(word)}
         command_ids = ("chapter.keep", "talk", "chapter.hide", "export.slides", "talk.example")
-        assert {user.workspace.keymap[command_id].title for command_id in command_ids} <= found
-        await user.command("chapter.keep" if word == "bookmark" else "talk.example")
+        for word in "talk", "slides", "bookmark":
+            found = {entry.title for entry in user.app._iter_palette_entries() if entry.rank(word)}
+            assert {user.workspace.keymap[command_id].title for command_id in command_ids} <= found
+        await user.command(chosen_id)
         assert user.workspace.session.can_intervene
-        assert user.simulator.has_talk == (word != "bookmark")
+        assert user.simulator.has_talk == has_talk
 
 
 @pytest.mark.slow
 async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its_file():
-    async with drive(open_copy_of_talk(), SIZE) as user:
+    async with drive(open_short_talk(), SIZE) as user:
         await user.press(">", ">", "o", "pagedown")
         place = get_place(user)
         await user.command("sandbox")
@@ -310,7 +312,7 @@ async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its
 
 @pytest.mark.slow
 async def test_the_step_buttons_of_a_touch_screen_turn_the_pages():
-    async with drive(open_copy_of_talk(), (45, 30)) as user:
+    async with drive(open_short_talk(), (45, 30)) as user:
         user.workspace.keymap.buttons = {"step.next": "Step", "palette": "Commands"}
         await user.press(*["right"] * len(user.workspace.simulation.talk.chapters[0].slide_indexes))
         assert get_place(user) == (1, 0)
