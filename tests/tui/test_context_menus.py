@@ -6,6 +6,7 @@ from textual.geometry import Region
 from textual.widgets import Tooltip
 
 from tests.paths import TESTS
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import open_lesson
 from tests.tui.menus import list_actions, list_drops, list_results, multicast_from_a
@@ -55,7 +56,7 @@ async def test_two_nodes_queue_one_message_each_before_the_next_step() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "size"), [(5, (80, 24)), (8, (120, 40))])
+@pytest.mark.parametrize(("nodes", "size"), [(5, (80, 24)), pytest.param(8, (120, 40), marks=pytest.mark.nightly)])
 async def test_three_keys_drop_the_last_copy_which_is_then_resent(nodes: int, size: tuple[int, int]) -> None:
     async with drive(TotemvizApp(session := multicast_from_a(nodes)), size) as user:
         await user.press("d", str(nodes - 1), "enter")
@@ -174,7 +175,7 @@ def test_only_node_is_not_offered_a_repair() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [2, 3, 5])
+@pytest.mark.parametrize("nodes", mark_all_but([3], [2, 3, 5], pytest.mark.nightly))
 async def test_message_without_a_selection_is_multicast_in_the_next_visit(nodes: int) -> None:
     async with drive(TotemvizApp(session := started(Scenario(cluster=ClusterSpec(nodes=nodes)))), (80, 24)) as user:
         successor = user.workspace.state.token.node % nodes + 1

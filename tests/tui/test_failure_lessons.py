@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.paths import TESTS
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_checks import MAX_PRESSES, read_picture, step_without_waiting
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
@@ -62,7 +63,10 @@ async def test_two_nodes_recover_a_guest_only_with_the_vote_of_the_qdevice() -> 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "guests_of_c"),
-    [("watchdog", [["130"], [], ["130"], []]), ("maintenance", [[], [], ["130"]])],
+    [
+        ("watchdog", [["130"], [], ["130"], []]),
+        pytest.param("maintenance", [[], [], ["130"]], marks=pytest.mark.nightly),
+    ],
 )
 async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list[str]]) -> None:
     async with drive(open_lesson(name), SMALL) as user:
@@ -71,7 +75,9 @@ async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["dead-node", "quorum", "backup-traffic"])
+@pytest.mark.parametrize(
+    "name", mark_all_but(["quorum"], ["dead-node", "quorum", "backup-traffic"], pytest.mark.nightly)
+)
 async def test_quorate_members_show_the_same_value(name: str) -> None:
     async with drive(open_lesson(name), SMALL) as user:
         async for _ in stop_at_last_screens(user):

@@ -18,7 +18,9 @@ A = 1
 B = 2
 C = 3
 D = 4
-SIZES = pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
+SIZES = pytest.mark.parametrize(
+    "size", [(80, 24), pytest.param((120, 40), marks=pytest.mark.nightly)], ids="{0[0]}x{0[1]}".format
+)
 
 
 async def play_step(user: User) -> None:

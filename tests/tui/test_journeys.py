@@ -22,6 +22,21 @@ from totemviz.units import SECOND
 WIDTHS_WITH_MEANINGS = (100, 120)
 DIRECTORY = Path(__file__).with_name("journeys")
 QUICK_JOURNEYS = ("readme-message", "readme-source")
+SLOW_JOURNEYS = (
+    "delayed-packets",
+    "dying-holder",
+    "faults-without-effect",
+    "idle-timeline",
+    "no-state-transfer",
+    "qnetd-off-during-sync",
+    "readme-fault",
+    "readme-write",
+    "rewound-action",
+    "ring-reconnection",
+    "source-timeouts",
+    "source-write",
+)
+"""The sample that CI plays besides the quick journeys. The nightly tier plays the others."""
 MAX_PRESSES = 50
 
 
@@ -121,12 +136,15 @@ class Traveler:
             assert frame.moment <= session.moment or headlines.get(frame.moment) == frame.headline[0]
 
 
-def list_journeys():
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    is_updating = metafunc.config.getoption("update_snapshots")  # An update must also rewrite the nightly journeys.
+    journeys = []
     for path in sorted(DIRECTORY.glob("*.txt")):
-        yield pytest.param(path, id=path.stem, marks=[] if path.stem in QUICK_JOURNEYS else [pytest.mark.slow])
+        mark = pytest.mark.slow if is_updating or path.stem in SLOW_JOURNEYS else pytest.mark.nightly
+        journeys.append(pytest.param(path, id=path.stem, marks=[] if path.stem in QUICK_JOURNEYS else [mark]))
+    metafunc.parametrize("path", journeys)
 
 
-@pytest.mark.parametrize("path", list(list_journeys()))
 async def test_journey(path: Path, update_snapshots: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(playback, "MAX_SKIPPED_WAIT_NS", 3600 * SECOND)
     lines = parse_story(path.read_text(encoding="utf-8"))

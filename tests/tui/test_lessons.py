@@ -50,6 +50,11 @@ MAX_STEPS = 6
 SUMMARY_S = 60
 SIZES = ((200, 60), (120, 40), (80, 24))
 """The sizes at which the labels must be visible. Lessons are played at the last size."""
+LESSON_MARKS = {
+    "four-stages": (),
+    **dict.fromkeys(("the-problem", "real-recording", "quorum", "domino", "diagnose"), pytest.mark.slow),
+}
+"""The lessons that CI plays on the screen, and their marks. The nightly tier plays the others."""
 
 
 STEPS_WITHOUT_NEW_LABEL = {
@@ -137,7 +142,9 @@ def assert_headline_names_a_result(user: User) -> None:
         assert not re.search(r"so only \w+ can send|token is on its way|^The token keeps", headline), user.text
 
 
-@pytest.mark.parametrize("name", mark_all_but({"four-stages"}, COURSE_ORDER, pytest.mark.slow))
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=LESSON_MARKS.get(name, pytest.mark.nightly)) for name in COURSE_ORDER]
+)
 async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: str) -> None:
     async with drive(open_lesson(name), SIZES[-1]) as user:
         run = user.workspace.lesson
@@ -176,7 +183,9 @@ async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
+@pytest.mark.parametrize(
+    "size", [(80, 24), pytest.param((120, 40), marks=pytest.mark.nightly)], ids="{0[0]}x{0[1]}".format
+)
 async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> None:
     async with drive(open_lesson("token"), size) as user:
         run = user.workspace.lesson
@@ -332,7 +341,9 @@ def count_values(user: User, value: str) -> dict[str, int]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(45, 36), (80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
+@pytest.mark.parametrize(
+    "size", mark_all_but([(45, 36)], [(45, 36), (80, 24), (120, 40)], pytest.mark.nightly), ids="{0[0]}x{0[1]}".format
+)
 async def test_boxes_stay_in_place_as_they_are_revealed(size: tuple[int, int]) -> None:
     async with drive(open_lesson("parts-of-a-node"), size) as user:
         pictures = []

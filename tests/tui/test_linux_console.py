@@ -11,6 +11,7 @@ from textual.screen import ModalScreen
 from textual.strip import Strip
 
 from tests.paths import TESTS
+from tests.tiers import mark_all_but
 from tests.tui.colors import contrast
 from tests.tui.harness import User, drive, open_sandbox
 from tests.tui.lesson_player import finish_phase, open_lesson, play_live_task
@@ -80,8 +81,8 @@ async def test_every_tone_is_readable_as_text_and_as_a_background() -> None:
     [
         "m right right right d enter right",
         pytest.param("w" + " right" * 12 + " 2 3 4 tab tab tab tab ? escape ctrl+p", marks=pytest.mark.slow),
-        pytest.param("x tab down escape x i s o l a t e enter" + " right" * 10 + " v y 2", marks=pytest.mark.slow),
-        pytest.param("x s t a l l enter enter" + " right" * 8 + " c right 2", marks=pytest.mark.slow),
+        pytest.param("x tab down escape x i s o l a t e enter" + " right" * 10 + " v y 2", marks=pytest.mark.nightly),
+        pytest.param("x s t a l l enter enter" + " right" * 8 + " c right 2", marks=pytest.mark.nightly),
     ],
     ids=["lost message", "write", "isolation", "stall"],
 )
@@ -102,7 +103,7 @@ async def test_token_does_not_turn_red_behind_a_menu() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["domino", "hung-disk", "system-disk"])
+@pytest.mark.parametrize("name", mark_all_but(["domino"], ["domino", "hung-disk", "system-disk"], pytest.mark.nightly))
 async def test_lesson_is_readable(name: str) -> None:
     async with drive(adapt(open_lesson(name)), (80, 25)) as user:
         run = user.workspace.lesson

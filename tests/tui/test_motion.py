@@ -113,7 +113,12 @@ async def test_motion_ends_with_the_screen_that_the_setting_shows_at_once(viewer
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "key"),
-    [(DropMessage(target=1), "m"), (CutLinks(nodes=(3,)), "m"), (CutPower(node=3), "w"), (STALL, "w")],
+    [
+        (DropMessage(target=1), "m"),
+        pytest.param(CutLinks(nodes=(3,)), "m", marks=pytest.mark.nightly),
+        pytest.param(CutPower(node=3), "w", marks=pytest.mark.nightly),
+        (STALL, "w"),
+    ],
     ids=["loss", "split", "power cut", "stall"],
 )
 async def test_last_frame_is_the_still_picture_during_a_fault(viewer: Viewer, fault: Intervention, key: str) -> None:

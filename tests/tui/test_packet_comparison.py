@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive, open_sandbox
 from tests.tui.sessions import started
 from totemviz.events import events as ev
@@ -77,7 +78,7 @@ def compare_without_last_action(session: Simulation) -> PacketComparison:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(80, 24), (120, 40)])
+@pytest.mark.parametrize("size", [(80, 24), pytest.param((120, 40), marks=pytest.mark.nightly)])
 async def test_two_futures_differ_in_the_aru_of_b_and_then_in_the_resend_of_a(size) -> None:
     async with drive(open_sandbox(), size) as user:
         await create_two_futures(user)
@@ -162,7 +163,14 @@ async def test_an_earlier_comparison_of_timelines_does_not_hide_the_packets() ->
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("keys", [(*CUT, "u"), (*SEND, *DROP, "u", *["right"] * 12), (*["right"] * 12, *["left"] * 6)])
+@pytest.mark.parametrize(
+    "keys",
+    [
+        (*CUT, "u"),
+        pytest.param((*SEND, *DROP, "u", *["right"] * 12), marks=pytest.mark.nightly),
+        (*["right"] * 12, *["left"] * 6),
+    ],
+)
 async def test_a_branch_that_was_undone_or_has_no_other_action_is_outdated_by_the_next_action(keys) -> None:
     async with drive(open_sandbox()) as user:
         for key in (*keys, *SEND, "d", "enter", "c"):
@@ -173,7 +181,7 @@ async def test_a_branch_that_was_undone_or_has_no_other_action_is_outdated_by_th
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(80, 24), (120, 40)])
+@pytest.mark.parametrize("size", [(80, 24), pytest.param((120, 40), marks=pytest.mark.nightly)])
 async def test_a_what_if_run_is_announced_and_each_packet_has_its_own_time(size) -> None:
     async with drive(open_sandbox(), size) as user:
         await user.press(*SEND, *DROP, "right", "right")
@@ -267,10 +275,10 @@ WRITE = do.WriteInPlace(node=3, path="datacenter.cfg", content="a: 1\n")
 @pytest.mark.parametrize(
     ("actions", "ours", "theirs"),
     [
-        (NUMBERED[:2], "hello + hello #2", "hello"),
+        pytest.param(NUMBERED[:2], "hello + hello #2", "hello", marks=pytest.mark.nightly),
         (NUMBERED, "… + hello #3 + hello #4", "… + hello #3"),
         ([WRITE, HELLO], "a: 1 + hello", "a: 1"),
-        ([HELLO, WRITE], "hello + a: 1", "hello"),
+        pytest.param([HELLO, WRITE], "hello + a: 1", "hello", marks=pytest.mark.nightly),
     ],
 )
 def test_packets_that_differ_only_in_their_contents_are_one_difference(actions, ours: str, theirs: str) -> None:
@@ -281,7 +289,12 @@ def test_packets_that_differ_only_in_their_contents_are_one_difference(actions, 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("keys", [("m",), ("home",), ("1", "3"), ("enter", "m", "3")])
+@pytest.mark.parametrize(
+    "keys",
+    mark_all_but(
+        [("m",), ("enter", "m", "3")], [("m",), ("home",), ("1", "3"), ("enter", "m", "3")], pytest.mark.nightly
+    ),
+)
 async def test_the_comparison_ends_when_the_user_moves_on(keys) -> None:
     async with drive(open_sandbox()) as user:
         await user.press(*SEND, *DROP, "c", *keys)
@@ -354,7 +367,7 @@ def test_an_action_without_effect_has_no_difference() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [2, 5])
+@pytest.mark.parametrize("nodes", [2, pytest.param(5, marks=pytest.mark.nightly)])
 def test_every_row_is_paired_once_and_every_difference_is_visible_at_every_size(nodes: int) -> None:
     session = started(Scenario(cluster=ClusterSpec(nodes=nodes)))
     session.intervene(do.CutLinks(nodes=(2,)))

@@ -1,6 +1,7 @@
 """Tests that play the levels of "Break the protocol" on their screen."""
 
 import re
+from itertools import product
 from random import Random
 
 import msgspec
@@ -10,7 +11,7 @@ from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from tests.activities.puzzles.solutions import LEVELS, SOLUTIONS
-from tests.tiers import mark_all_but
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import locate_nodes, read_boxes
 from tests.tui.sessions import started
@@ -265,7 +266,7 @@ def generate_levels(draw: st.DrawFn) -> Level:
 
 
 @pytest.mark.slow
-@settings(max_examples=12, deadline=None)
+@settings(max_examples=12 if IS_NIGHTLY else 4, deadline=None)
 @given(generate_levels(), st.randoms(use_true_random=False))
 def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> None:
     game = Game(level)
@@ -283,10 +284,18 @@ def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> Non
     assert event_ids == sorted(event_ids)
 
 
+LEVELS_AND_SIZES = product((name for name in LEVELS if LEVELS[name].moves.message), [(45, 30), (45, 44), (80, 24)])
+SAMPLED_LEVELS_AND_SIZES = [("break-order", (45, 44)), ("break-lost-token", (45, 30)), ("break-resend", (80, 24))]
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(45, 30), (45, 44), (80, 24)], ids="{0[0]}x{0[1]}".format)
-@pytest.mark.parametrize("name", [name for name, level in LEVELS.items() if level.moves.message])
-async def test_every_packet_can_be_read_and_clicked(name: str, size: tuple[int, int]) -> None:
+@pytest.mark.parametrize(
+    "case",
+    mark_all_but(SAMPLED_LEVELS_AND_SIZES, LEVELS_AND_SIZES, pytest.mark.nightly),
+    ids="{0[0]}-{0[1][0]}x{0[1][1]}".format,
+)
+async def test_every_packet_can_be_read_and_clicked(case: tuple[str, tuple[int, int]]) -> None:
+    name, size = case
     async with drive(open_level(name), size) as user:
         await user.press("enter")
         game = user.app.screen.game

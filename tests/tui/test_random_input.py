@@ -13,7 +13,7 @@ import pytest
 from textual import events
 
 from tests.activities.exercises.samples import check_quickly_in_child
-from tests.tiers import IS_NIGHTLY
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from tests.views.synthetic import recording
@@ -217,7 +217,7 @@ async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["s", "x", "escape", "ctrl+p"])
+@pytest.mark.parametrize("key", mark_all_but(["x", "ctrl+p"], ["s", "x", "escape", "ctrl+p"], pytest.mark.nightly))
 async def test_menu_survives_every_narrow_width(key: str) -> None:
     async with drive(TotemvizApp(started()), (14, 12)) as user:
         await user.press(key)
@@ -253,7 +253,14 @@ async def test_burst_of_keys_reaches_the_dialogs_that_it_opens() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("keys", [("q",), ("x", "escape", "q"), ("space", "q"), ("?", "ctrl+q"), ("escape", "q")])
+@pytest.mark.parametrize(
+    "keys",
+    mark_all_but(
+        [("x", "escape", "q"), ("space", "q"), ("escape", "q")],
+        [("q",), ("x", "escape", "q"), ("space", "q"), ("?", "ctrl+q"), ("escape", "q")],
+        pytest.mark.nightly,
+    ),
+)
 async def test_input_after_a_quit_key_is_dropped(keys: tuple[str, ...]) -> None:
     async with drive(TotemvizApp(started())) as user:
         user.send_keys(*keys, "x", "enter", "w", "enter", "ctrl+p", "q")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.tiers import mark_all_but
 from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.examples.recordings import ExampleRecording, find_recording
@@ -52,7 +53,9 @@ async def test_keys_of_the_capture_guide_lead_to_the_cluster(is_example: bool) -
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["right", "left", "l", "1", "2", "3", "4"])
+@pytest.mark.parametrize(
+    "key", mark_all_but(["l", "3"], ["right", "left", "l", "1", "2", "3", "4"], pytest.mark.nightly)
+)
 async def test_key_closes_the_diagnosis_and_acts_as_it_would_without_it(key: str) -> None:
     settings = Settings(keys={"step.next": "right,l"})
     results = []

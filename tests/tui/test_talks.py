@@ -8,6 +8,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from tests.tiers import IS_NIGHTLY
 from tests.tui.harness import drive, open_sandbox
 from tests.tui.slide_reader import read_headlines, read_picture
 from tests.tui.talk_user import (
@@ -92,7 +93,7 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
 @given(st.lists(PARTS, min_size=2, max_size=3))
 @example([["send", "step"], ["send", "drop", "undo", "three steps"], ["slide", "cut power", "three steps", "timeline"]])
 @example([["isolate", *["three steps"] * 3, "inspector", "node", "node", "node"], ["step", "sequence"]])
-@settings(max_examples=10)
+@settings(max_examples=10 if IS_NIGHTLY else 1)
 def test_a_chapter_is_the_same_when_kept_after_later_actions_after_reopening_and_on_the_slides(parts):
     with TemporaryDirectory() as directory:
         asyncio.run(play_and_reopen(parts, Path(directory) / "talk.toml"))
@@ -244,7 +245,12 @@ async def test_the_branch_of_a_chapter_cannot_be_deleted():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("keys", "picture"), [(("w", "v"), Picture.RING), (("w", "v", "3"), Picture.RING), (("m", "v"), Picture.RACK)]
+    ("keys", "picture"),
+    [
+        pytest.param(("w", "v"), Picture.RING, marks=pytest.mark.nightly),
+        (("w", "v", "3"), Picture.RING),
+        (("m", "v"), Picture.RACK),
+    ],
 )
 async def test_a_run_without_chapters_reopens_in_its_picture(keys, picture):
     async with drive(open_sandbox(), SIZE) as user:

@@ -25,7 +25,7 @@ async def test_idle_sandbox_has_at_most_150_words_and_100_without_the_inspector(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [1, 3, 5])
+@pytest.mark.parametrize("nodes", [1, 3, pytest.param(5, marks=pytest.mark.nightly)])
 async def test_sandbox_invites_a_click_until_the_first_action(nodes: int) -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=nodes)))), (80, 24)) as user:
         await user.press("right")
