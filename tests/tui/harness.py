@@ -58,6 +58,9 @@ class User:
 
     async def settle(self) -> None:
         """Wait until all input has taken effect and the layout is final."""
+        # Each round of `wait_until_settled` is costly, so use a plain condition to wait for a child process.
+        await self.wait_for_input()
+        await self.wait_until(lambda: all(worker.is_finished for worker in self.app.workers))
         async with asyncio.timeout(TIMEOUT_S):
             await wait_until_settled(self.app)
 

@@ -80,7 +80,7 @@ def test_picture_can_be_drawn_at_any_size() -> None:
 
 @pytest.mark.slow
 async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
-    experiment = DialExperiment(find_dial("system-disk"), 1)
+    experiment = DialExperiment(find_dial("system-disk"), 1, RunCache())
     async with drive(TotemvizApp(on_start=lambda app: app.activities.dials.show(experiment)), (80, 24)) as user:
         await user.click_text("Add your own disk")
         await user.paste("BUFFERED READS: 500.5 MB/sec\nFSYNCS/SECOND:     60.18")
@@ -106,7 +106,7 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
 
 @pytest.mark.slow
 def test_time_left_stays_in_its_column_on_a_phone() -> None:
-    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1, cache=RunCache())
     while chain := experiment.find_next_chain():
         chain.advance()
     picture = draw_dial(experiment, 40, 30)
@@ -117,7 +117,7 @@ def test_time_left_stays_in_its_column_on_a_phone() -> None:
 
 @pytest.mark.slow
 def test_disk_verdict_is_whole_on_a_phone() -> None:
-    experiment = DialExperiment(find_dial("system-disk"), run_count=1)
+    experiment = DialExperiment(find_dial("system-disk"), run_count=1, cache=RunCache())
     while not experiment.chain.is_final:
         experiment.chain.advance()
     canvas = draw_dial(experiment, 45, 35).canvas
@@ -126,7 +126,7 @@ def test_disk_verdict_is_whole_on_a_phone() -> None:
 
 @pytest.mark.slow
 def test_domino_that_did_not_fall_is_not_highlighted() -> None:
-    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1, cache=RunCache())
     for chain in experiment.chains:
         while not chain.is_final:
             chain.advance()
@@ -205,7 +205,7 @@ async def test_run_of_the_fsync_dial_changes_a_file_and_shows_the_token_leaving(
 
 @pytest.mark.slow
 async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
-    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1, cache=RunCache())
     async with drive(TotemvizApp(on_start=lambda app: app.activities.dials.show(experiment)), (80, 24)) as user:
         for key, value in ("right", "100s"), ("left", "1ms"):
             await user.press(*[key] * len(experiment.results))

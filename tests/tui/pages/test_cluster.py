@@ -66,6 +66,6 @@ async def test_header_does_not_call_five_nodes_three() -> None:
 async def test_time_bar_forgets_the_marks_of_the_previous_session() -> None:
     async with drive(TotemvizApp(sessions.simulate(3, "power_loss node=3 at=2s"))) as user:
         assert user.simulator.scrubber.mark_index.times["✖"]
-        user.app.call_later(user.workspace.open, sessions.simulate(6))
+        user.app.call_later(lambda: user.workspace.open(sessions.simulate(6)))
         await user.settle()
         assert not user.simulator.scrubber.mark_index.times["✖"]
