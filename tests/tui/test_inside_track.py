@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.tui.harness import User, drive
-from tests.tui.lesson_checks import follow_instruction, read_picture
+from tests.tui.lesson_checks import follow_instruction, read_picture, read_view
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
 from totemviz.activities.lessons.phases import Phase
 from totemviz.examples.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
@@ -157,12 +157,24 @@ async def test_minority_wins_only_by_saving_more_often_and_both_changes_are_draw
 
 
 @pytest.mark.slow
-async def test_checkpoint_lesson_keeps_the_count_secret_and_ends_with_the_disks_behind() -> None:
+async def test_checkpoint_lesson_counts_the_writes_without_revealing_their_number_and_ends_with_the_disks_behind() -> (
+    None
+):
     async with drive(open_lesson("checkpoint"), (80, 24)) as user:
-        step = user.workspace.lesson.step
-        save_count = step.solution[0].count
-        assert str(save_count) not in step.text
-        await play_step(user)
+        run = user.workspace.lesson
+        save_count = run.step.solution[0].count
+        assert str(save_count) not in run.step.text
+        await user.press("a", "w")
+        pacer = run.create_pacer()
+        state = run.session.cursor.state
+        while len(state.writes) < 100:
+            next(pacer.play_job(run.stepper, 1), None)  # A slow computer interrupts the job to draw a frame.
+        latest = next(reversed(state.writes.values()))
+        assert re.findall(r"\d+", pacer.get_headline(state)) == re.findall(r"\d+", latest.content.decode())[:1]
+        while run.phase is not Phase.EXPLAIN:
+            await finish_phase(user)
+        assert "log 100%" in read_boxes(user, "page cache")[0], "the gauge is full"
+        assert "checkpoint" in read_view(user), "the step ends while a checkpoint copies the log"
         at_checkpoint = re.findall(r"cores: \d+", " ".join(read_boxes(user, "pmxcfs")))
         await play_step(user)
         assert all(f"cores: {save_count}" in box for box in read_boxes(user, "pmxcfs"))

@@ -34,7 +34,6 @@ SLOW_JOURNEYS = (
     "rewound-action",
     "ring-reconnection",
     "source-timeouts",
-    "source-write",
 )
 """The sample that CI plays besides the quick journeys. The nightly tier plays the others."""
 MAX_PRESSES = 50

@@ -381,23 +381,6 @@ async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> Non
 
 
 @pytest.mark.slow
-async def test_headline_counts_the_writes_until_the_checkpoint() -> None:
-    async with drive(open_lesson("checkpoint"), (80, 24)) as user:
-        run = user.workspace.lesson
-        await user.press("a", "w")
-        pacer = run.create_pacer()
-        state = run.session.cursor.state
-        while len(state.writes) < 100:
-            next(pacer.play_job(run.stepper, 1), None)  # A slow computer interrupts the job to draw a frame.
-        latest = next(reversed(state.writes.values()))
-        assert re.findall(r"\d+", pacer.get_headline(state)) == re.findall(r"\d+", latest.content.decode())[:1]
-        while run.phase is not Phase.EXPLAIN:
-            await finish_phase(user)
-        assert "log 100%" in read_boxes(user, "page cache")[0], "the gauge is full"
-        assert "checkpoint" in read_view(user), "the step ends while a checkpoint copies the log"
-
-
-@pytest.mark.slow
 async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
     async with drive(open_lesson("token"), (80, 24)) as user:
         run = user.workspace.lesson

@@ -32,17 +32,38 @@ async def try_action(user: User, search: str, answer: str = "") -> dict[State, s
     return {state: collect_nodes(select_spans(spans, state)) for state in State}
 
 
-async def test_homelab_from_the_start_screen_to_the_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture(autouse=True)
+def skip_every_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(playback, "MAX_SKIPPED_WAIT_NS", 3600 * SECOND)
+
+
+async def start_homelab(user: User) -> None:
+    await user.click_text("my cluster")
+    await user.press("down", "down", "down", "right")  # The redundant link
+    await user.press("down", "down", "tab", "right")  # ZFS on all nodes
+    await user.press("down", "down", "down", "right")  # ext4 on the third node
+    await user.press("shift+tab", "left", "left", "left", "enter")  # Its USB stick
+    await user.wait_until(lambda: user.app.screen is user.simulator)
+    simulation = user.workspace.simulation
+    assert (simulation.scenario, simulation.conf) == build_scenario(HOMELAB)
+
+
+async def test_homelab_from_the_start_screen_to_its_first_answer() -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
-        await user.click_text("my cluster")
-        await user.press("down", "down", "down", "right")  # The redundant link
-        await user.press("down", "down", "tab", "right")  # ZFS on all nodes
-        await user.press("down", "down", "down", "right")  # ext4 on the third node
-        await user.press("shift+tab", "left", "left", "left", "enter")  # Its USB stick
-        await user.wait_until(lambda: user.app.screen is user.simulator)
+        await start_homelab(user)
+        narration = user.simulator.narration
+        nodes = await try_action(user, "switch", "90")
+        assert "No node lost quorum" in narration.text
+        assert "Not modeled" not in narration.text
+        assert nodes[State.LINK_DOWN] == {1, 2, 3}
+        assert not nodes[State.NO_QUORUM]
+
+
+@pytest.mark.nightly
+async def test_homelab_from_the_start_screen_to_the_answers() -> None:
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await start_homelab(user)
         simulation = user.workspace.simulation
-        assert (simulation.scenario, simulation.conf) == build_scenario(HOMELAB)
 
         nodes = await try_action(user, "backup c", "60")
         assert nodes[State.DISK_BUSY] == {3}

@@ -16,6 +16,7 @@ from tests.tui.harness import User, drive
 from tests.tui.lesson_player import locate_nodes, read_boxes
 from tests.tui.sessions import started
 from tests.tui.snapshots import matches
+from totemviz.activities.progress import ProgressStore
 from totemviz.activities.puzzles.game import Game, Phase
 from totemviz.activities.puzzles.goals import Goal
 from totemviz.activities.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, AllowedMoves, Level
@@ -54,14 +55,17 @@ async def solve(user: User, name: str, start_key: str = "enter") -> None:
 
 
 @pytest.mark.slow
-async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
+async def test_the_whole_track_can_be_played_from_the_start_screen(exhaustive: bool) -> None:
+    skipped = [] if exhaustive else list(LEVELS)[:-3]
+    for name in skipped:
+        ProgressStore().save_solution(name, len(SOLUTIONS[name]))
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.click_text("More lessons")
         await user.click_text("Break the protocol")
         await user.press("enter")
         view = user.app.screen.query_one(ClusterView)
         region = view.region
-        for name, level in LEVELS.items():
+        for name, level in list(LEVELS.items())[len(skipped) :]:
             assert level.task in user.text
             picture = region, locate_nodes(view, view.size)  # The columns depend on the boxes that the level needs.
             await solve(user, name)

@@ -32,7 +32,7 @@ from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.workspace import playback
 from totemviz.views.cluster.selection import locate_selections
 
-SEED_COUNT, INPUT_COUNT = (5, 500) if IS_NIGHTLY else (1, 60)
+SEED_COUNT, INPUT_COUNT, FORM_COUNT = (5, 500, 50) if IS_NIGHTLY else (1, 60, 2)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
 COMMAND_WEIGHTS = [
     1 if each.group is CommandGroup.OPEN or each.id.startswith("export") else 10 for each in USABLE_COMMANDS
@@ -107,7 +107,9 @@ def ready_for_any_input(monkeypatch: pytest.MonkeyPatch, painting: None) -> None
 
 
 @pytest.mark.usefixtures("ready_for_any_input")
-@pytest.mark.parametrize("name", APPS)
+@pytest.mark.parametrize(
+    "name", mark_all_but({"simulation", "recording", "lesson", "puzzle"}, APPS, pytest.mark.nightly)
+)
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
 @pytest.mark.slow
 async def test_random_input_does_not_crash_the_app(name: str, seed: int) -> None:
@@ -121,7 +123,7 @@ async def test_random_input_does_not_crash_the_app(name: str, seed: int) -> None
 async def test_random_input_in_the_cluster_dialog_does_not_crash_the_app(seed: int) -> None:
     random = Random(seed)
     async with drive(TotemvizApp(started()), (80, 24)) as user:
-        for _ in range(INPUT_COUNT // 10):
+        for _ in range(FORM_COUNT):
             await user.command("cluster")
             user.send_keys(*random.choices(FORM_KEYS, k=12), "enter")
             await send_random_bursts(user, random, 3, SIZES)
@@ -176,10 +178,10 @@ async def show_exercise(user: User, directory: Path) -> None:
     [
         show_outcome,
         show_rack,
-        show_dial,
+        pytest.param(show_dial, marks=pytest.mark.nightly),
         show_stall,
-        show_cluster_dialog,
-        show_end_of_lesson,
+        pytest.param(show_cluster_dialog, marks=pytest.mark.nightly),
+        pytest.param(show_end_of_lesson, marks=pytest.mark.nightly),
         show_puzzle,
         show_exercise,
     ],

@@ -5,7 +5,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 from tests.tiers import IS_NIGHTLY
@@ -93,7 +93,7 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
 @given(st.lists(PARTS, min_size=2, max_size=3))
 @example([["send", "step"], ["send", "drop", "undo", "three steps"], ["slide", "cut power", "three steps", "timeline"]])
 @example([["isolate", *["three steps"] * 3, "inspector", "node", "node", "node"], ["step", "sequence"]])
-@settings(max_examples=10 if IS_NIGHTLY else 1)
+@settings(max_examples=10, phases=list(Phase) if IS_NIGHTLY else [Phase.explicit])
 def test_a_chapter_is_the_same_when_kept_after_later_actions_after_reopening_and_on_the_slides(parts):
     with TemporaryDirectory() as directory:
         asyncio.run(play_and_reopen(parts, Path(directory) / "talk.toml"))
