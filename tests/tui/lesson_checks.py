@@ -82,12 +82,14 @@ async def follow_live_instruction(user: User, stops: list[str]) -> float:
 
 
 async def follow_instruction(user: User, stops: list[str] | None = None) -> float:
-    """Press the keys that the open task names, and return how many seconds any playback would have taken.
+    """Press the keys that the open task names.
 
-    The names of the steps that the learner sees along the way are appended to `stops`.
+    With `stops`, append the names of the steps that the learner sees along the way, and return how many seconds any
+    playback would have taken. For a playback, this takes two more passes over the run.
     """
     run = user.workspace.lesson
-    stops = [] if stops is None else stops
+    is_measured = stops is not None
+    stops = stops if is_measured else []
     if run.live:
         return await follow_live_instruction(user, stops)
     playback_s = 0.0
@@ -107,8 +109,9 @@ async def follow_instruction(user: User, stops: list[str] | None = None) -> floa
         stepper = run.stepper
         speed = run.step.speed
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
-        playback_s = sum(measure_playback_s(replace(stepper, session=run.session.create_viewer()), start, speed))
-        stops += [name for name, _ in iter_playback_stops(stepper, start)]
+        if is_measured:
+            playback_s = sum(measure_playback_s(replace(stepper, session=run.session.create_viewer()), start, speed))
+            stops += [name for name, _ in iter_playback_stops(stepper, start)]
         user.workspace.show_notice("")
         await user.settle()
     else:

@@ -9,7 +9,7 @@ from totemviz.model.spans.periods import select_spans
 from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
 from totemviz.session.pacer import Pacer
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import MoveResult, Stepper
+from totemviz.session.stepper import MoveResult
 from totemviz.tui.app import TotemvizApp
 
 pytestmark = pytest.mark.slow
@@ -28,13 +28,20 @@ def go_to_outcome(workspace):
     workspace.refresh()
 
 
-async def test_one_key_opens_the_second_run_and_escape_returns():
+async def test_outcome_waits_for_the_second_run_which_one_key_opens_and_escape_leaves():
     async with drive(TotemvizApp(create_session()), (80, 24)) as user:
         workspace = user.workspace
-        go_to_outcome(workspace)
-        await user.settle()
-        first_branch, moment = workspace.session.branch, workspace.session.moment
         narration = user.simulator.narration
+        go_to_outcome(workspace)
+        playback_headline = Pacer(workspace.stepper).get_headline(workspace.state)
+        assert playback_headline == "", "playback doesn't keep an outcome without its second run"
+        await user.wait_until(lambda: narration.text.startswith("Outcome"))
+        assert user.simulator.second_run.is_pending
+        assert "second run" in narration.sentences[0], "the outcome doesn't reassure in the meantime"
+        first_branch, moment = workspace.session.branch, workspace.session.moment
+        await user.press("c")  # The key does nothing yet, and this waits for the second run.
+        assert not workspace.is_comparing
+        assert workspace.session.branch is first_branch
         assert "C was fenced" in narration.sentences[0]
         assert narration.text in " ".join(user.text.split()).replace("- ", "-")
         assert "Press c" in narration.sentences[-1]
@@ -57,21 +64,3 @@ async def test_one_key_opens_the_second_run_and_escape_returns():
         await user.press("escape")
         assert (workspace.session.branch, workspace.session.moment) == (first_branch, moment)
         assert "C was fenced" in narration.sentences[0]
-
-
-async def test_outcome_does_not_reassure_while_the_second_run_is_pending():
-    async with drive(TotemvizApp(create_session()), (80, 24)) as user:
-        go_to_outcome(user.workspace)
-        narration = user.simulator.narration
-        await user.wait_until(lambda: narration.text.startswith("Outcome"))
-        assert user.simulator.second_run.is_pending
-        assert "second run" in narration.sentences[0]
-        await user.press("c")
-        assert not user.workspace.is_comparing
-
-
-def test_playback_does_not_keep_an_outcome_without_its_second_run():
-    stepper = Stepper(create_session())
-    while stepper.forward() is not MoveResult.OUTCOME:
-        pass
-    assert Pacer(stepper).get_headline(stepper.session.cursor.state) == ""
