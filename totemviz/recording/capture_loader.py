@@ -24,7 +24,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_probe import probe_capture
-from totemviz.recording.capture_problems import explain_missing_messages, iter_warnings
+from totemviz.recording.capture_problems import iter_warnings, make_missing_messages_error
 from totemviz.recording.conf_match import compare_with_capture
 from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.observers.blocked_corosync import find_blocked_corosync
@@ -228,7 +228,7 @@ class CaptureLoader:
 
     def _build(self, collected: TrafficCollector, on_progress: Callable[[float], object]) -> Recording:
         if not self.has_messages:
-            raise CaptureError(explain_missing_messages(self._captures, collected, has_keys=self._keys is not None))
+            raise make_missing_messages_error(self._captures, collected, has_keys=self._keys is not None)
         collected.finish()
         collected.rings.is_truncated = bool(self._count_truncated())
         mismatch = compare_with_capture(self._conf, list_node_addresses(collected)) if self._conf else None

@@ -8,7 +8,7 @@ from totemviz.grouping import group_by
 from totemviz.recording.observers.coverage import Period
 from totemviz.recording.observers.flows import PortStats
 from totemviz.recording.observers.traffic_collector import TrafficCollector
-from totemviz.recording.packets.pcap import Capture
+from totemviz.recording.packets.pcap import Capture, CaptureError
 from totemviz.recording.packets.unreadable_packets import MAX_UNREADABLE_RUN
 from totemviz.units import SECOND
 
@@ -31,6 +31,20 @@ _NO_CLUSTER_ERROR = (
     "The capture contains no corosync traffic. On a cluster node, run:"
     f" tcpdump -i any -s 0 -C 20 -W 25 -Z root -w FILE udp portrange {LINK_PORTS[0]}-{LINK_PORTS[-1]}"
 )
+
+
+class MissingKeyError(CaptureError):
+    """The captures are encrypted, and no key was given."""
+
+
+def make_missing_messages_error(
+    captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool
+) -> CaptureError:
+    """Return the error for captures that have no totemsrp message."""
+    ports = [traffic.ports[number] for number in LINK_PORTS if number in traffic.ports]
+    lacks_key = _find_reason(ports, has_keys=has_keys) is _ENCRYPTED_ERROR
+    error_type = MissingKeyError if lacks_key else CaptureError
+    return error_type(explain_missing_messages(captures, traffic, has_keys=has_keys))
 
 
 def explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
