@@ -231,7 +231,7 @@ class StallTask:
 
     def _adopt(self, run: StallRun) -> None:
         self.run = run
-        self._start_ns = run.now_ns
+        self.start_ns = run.now_ns
         run.ends_at_rescue = False  # The task decides when the clock stops.
         run.should_compare = lambda: self._setup.survival and self.is_done
 
@@ -258,7 +258,7 @@ class StallTask:
         has_missed_goal = rule is not None and rule.is_missed(run.get_cluster(rule.model))
         if is_over or has_missed_goal:
             return TOO_LATE
-        has_released = run.released_ns is not None and run.released_ns >= self._start_ns
+        has_released = run.released_ns is not None and run.released_ns >= self.start_ns
         has_settled = run.is_healthy or run.has_ended
         return TOO_EARLY if has_released and has_settled else ""
 
@@ -270,6 +270,11 @@ class StallTask:
             run_job(self._previous.solve_job())
             self._adopt(self._previous.run)
 
+    def resume(self, run: StallRun, start_ns: int) -> None:
+        """Continue in another run of the same clusters, in which the task began at `start_ns`."""
+        self._adopt(run)
+        self.start_ns = start_ns
+
     def solve_job(self) -> Job[None]:
         """Return a job that restarts and completes the task. The job yields its progress after each tick."""
         self.restart()
@@ -278,11 +283,11 @@ class StallTask:
         if not run.is_stalled:
             run.toggle_disk()
         limit_ns = 2 * LONGEST_STALL_NS
-        while not self.is_done and run.now_ns - self._start_ns < limit_ns:
+        while not self.is_done and run.now_ns - self.start_ns < limit_ns:
             if run.is_stalled and rule is not None and rule.should_release(run.get_cluster(rule.model)):
                 run.toggle_disk()
             run.tick()
-            yield (run.now_ns - self._start_ns) / limit_ns
+            yield (run.now_ns - self.start_ns) / limit_ns
 
 
 class RaceTask:

@@ -101,7 +101,7 @@ class Game:
         self.outcomes: Outcomes | None = None
         self.selected: int | None = None
         self.hints_shown = 0
-        self._decisions: list[Move | None] = []
+        self.decisions: list[Move | None] = []
         """The learner's move at each turn so far, or None for a pass."""
 
     @property
@@ -125,7 +125,7 @@ class Game:
     @property
     def can_undo(self) -> bool:
         """Whether the learner has made a decision that `undo` can take back."""
-        return bool(self._decisions)
+        return bool(self.decisions)
 
     @property
     def decisive_moment(self) -> NotableMoment | None:
@@ -181,13 +181,13 @@ class Game:
 
     def undo(self) -> None:
         """Take back the last move or pass, if there is one."""
-        if self._decisions:
-            self._rerun(self._decisions[:-1])
+        if self.decisions:
+            self.rerun(self.decisions[:-1])
 
     def restart(self) -> None:
         """Return to the first turn. After a shared solution, this begins the learner's own attempt."""
         self.shared_moves = ()
-        self._rerun([])
+        self.rerun([])
 
     def reveal_hint(self) -> None:
         """Show the next hint. After the last one, start over with the first."""
@@ -207,14 +207,14 @@ class Game:
             self.review.go_to(self.review.attack.moments.index(moment))
 
     def _decide(self, move: Move | None) -> None:
-        self._decisions.append(move)
+        self.decisions.append(move)
         self.attack.decide(move)
         self._show(self.attack)
 
-    def _rerun(self, decisions: list[Move | None]) -> None:
+    def rerun(self, decisions: list[Move | None]) -> None:
         """Rebuild the attack from the boot, because a simulation can't run backward."""
         attack = PuzzleAttack(self.level)
-        self._decisions = decisions
+        self.decisions = decisions
         self.outcomes = None
         attack.start()
         for move in decisions:

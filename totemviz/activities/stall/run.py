@@ -60,6 +60,7 @@ class StallRun:
         ends_at_rescue: Whether the run ends once all clusters have recovered. Another stall continues it.
         stalled_ns: When the disk last stalled, or None.
         released_ns: When the disk was released from that stall, or None.
+        toggle_times_ns: When the user stalled or released the disk, in order. `replay_job` repeats these actions.
         token_laps: The number of laps that the animated token has completed. It moves slowly enough to follow.
         should_stop: An extra condition that stops the clock, such as the goal of a lesson's task.
         should_compare: Whether to show the survival chart. By default, it follows a reset of the last cluster's node.
@@ -80,6 +81,7 @@ class StallRun:
         self.now_ns = START_NS
         self.stalled_ns: int | None = None
         self.released_ns: int | None = None
+        self.toggle_times_ns: list[int] = []
         self.token_laps = 0.2
         self.is_paused = False
         self.should_stop: Callable[[], bool] = lambda: False
@@ -198,6 +200,7 @@ class StallRun:
 
     def toggle_disk(self) -> None:
         """Stall or release the disk on node C in all clusters."""
+        self.toggle_times_ns.append(self.now_ns)
         if self.is_stalled:
             self.released_ns = self.now_ns
         else:
@@ -249,6 +252,16 @@ class StallRun:
             if has_changed:
                 return
             yield (self.now_ns - start_ns) / limit_ns
+
+    def replay_job(self, toggle_times_ns: Sequence[int], until_ns: int) -> Job[None]:
+        """Return a job that takes a new run to `until_ns`, and stalls or releases the disk at the given times."""
+        while True:
+            for _ in range(toggle_times_ns.count(self.now_ns)):
+                self.toggle_disk()
+            if self.now_ns >= until_ns:
+                return
+            self.tick()
+            yield self.now_ns / until_ns
 
     def tick(self) -> bool:
         """Simulate one tick, and return whether the state changed or the clock stopped."""
