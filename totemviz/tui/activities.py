@@ -18,6 +18,7 @@ from totemviz.tui.widgets.dialogs import PromptDialog, PromptField, TextDialog
 if TYPE_CHECKING:
     from totemviz.activities.exercises.course import Course
     from totemviz.activities.lessons.runner import LessonRun
+    from totemviz.activities.puzzles.game import Game
     from totemviz.activities.puzzles.level import Level
     from totemviz.activities.puzzles.moves import Move
     from totemviz.tui.base_app import BaseApp
@@ -118,9 +119,14 @@ class ActivityController:
     def open_level(self, level: Level, shared_moves: Sequence[Move] = ()) -> None:
         """Show a level of "Break the protocol," with someone's solution if given. Closing it shows the start screen."""
         from totemviz.activities.puzzles.game import Game
+
+        self.show_game(Game(level, shared_moves))
+
+    def show_game(self, game: Game) -> None:
+        """Show a level that might already be under way."""
         from totemviz.tui.puzzle.screen import PuzzleScreen
 
-        screen = PuzzleScreen(Game(level, shared_moves), self._workspace)
+        screen = PuzzleScreen(game, self._workspace)
         screen.set_reactive(PuzzleScreen.palette, self._simulator.palette)
         self._replace_screens(screen)
 

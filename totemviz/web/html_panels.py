@@ -38,7 +38,6 @@ from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 from totemviz.tui.widgets.footer import KeyFooter
-from totemviz.web.address import find_address
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
@@ -57,7 +56,6 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     Returns:
         A dict in which each key is the name of a handler in `site/app.js`. An empty value hides that part of the page.
 
-        - `address`: The result of `find_address`.
         - `colorScheme`: "dark" or "light".
         - `headline`: The narration as text, or "" during playback.
         - `lessonInfo`: A dict with the `name` and the `summary` of the lesson.
@@ -85,7 +83,6 @@ def _is_repeating(app: TotemvizApp, name: str) -> bool:
 def _render_screen(app: TotemvizApp) -> dict[str, Any]:
     screen = app.screen
     state: dict[str, Any] = {
-        "address": find_address(app),
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
         "controls": [],

@@ -1,6 +1,6 @@
 """The Python side of the website's log analyzer, which renders a report as HTML and as a forum post.
 
-The input is a log or a corosync.conf file. The report for a log includes a timeline chart.
+The input consists of logs and captures, whose report includes a timeline chart, or of corosync.conf files.
 """
 
 import base64
@@ -18,12 +18,15 @@ from totemviz.errors import UserError
 from totemviz.explain.report import build_explain_report
 from totemviz.filetypes.detection import FileType
 from totemviz.lint.report import lint_inputs
+from totemviz.protocols.corosync.conf import ConfError, parse
+from totemviz.recording.capture_problems import MissingKeyError
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report
 from totemviz.report.renderers import render_markdown
-from totemviz.views.drawing.theme import DARK, LIGHT, Theme
-from totemviz.web.timeline_picture import TimelinePicture, draw_incident_picture, render_picture_svg
+from totemviz.sanitize import escape_controls
+from totemviz.views.drawing.theme import DARK, LIGHT
+from totemviz.web.timeline_picture import TimelinePicture, draw_incident_pictures, render_picture_svg
 
 ANALYZER_PAGE = "analyze.html"
 
@@ -33,23 +36,38 @@ CHART_FRAGMENT = "#outage="
 MAX_SHARED_CHART_BYTES = 100_000
 """Maximum decompressed size of the chart in a link."""
 
+MAX_QUOTED_CHARS = 200
+
 _TABLE_ATTRIBUTES = ' class="table" tabindex="0"'
 """A table scrolls instead of wrapping, and the keyboard can scroll it."""
 
+_SIMULATOR_TYPES = (FileType.RUN, FileType.LESSON, FileType.DIAL, FileType.SCENARIO)
+"""The types of input that have no report."""
 
-def analyze_files(names: list[str], prefers_light: bool = False) -> str:
+_KEY_REQUEST = "The capture is encrypted. To include it, add `/etc/corosync/authkey` from a cluster node."
+
+
+def analyze_files(names: list[str], added_names: Sequence[str] = ()) -> str:
     """Analyze the inputs in `names`, as `totemviz explain` does, and return the result as a JSON object.
 
-    The timeline is dark, unless `prefers_light` is true. The object has one of three forms:
+    The object has either an `error`, which says why the input can't be analyzed, or some of these keys:
 
-    - `error` is a message that says why the input can't be analyzed.
-    - `openInSimulator` is true, because the input is a capture, a scenario, or a saved run.
-    - `html` is the report, and `chart` is the timeline as SVG, or "" if there is none. `post` is the report for a
-      forum, as a pair of Markdown and HTML.
+    - `headline` and `details` are the HTML before and after the chart and the buttons.
+    - `charts` has the timeline as SVG, for the `light` and the `dark` color scheme.
+    - `post` is the report for a forum, as a pair of Markdown and HTML.
+    - `canSimulate`, `hasCapture`, and `needsKey` describe the inputs.
+    - `isForSimulator` is true if there is no report, because the input is a saved run, for example. If the visitor has
+      just added the inputs in `added_names`, they alone decide this.
     """
     try:
         with InputOpener() as opener:
-            return json.dumps(_analyze(opener.open_inputs(names), LIGHT if prefers_light else DARK))
+            file_type = opener.open_inputs(added_names or names).primary_type
+            if file_type in _SIMULATOR_TYPES:
+                headline = _render_heading(f"This is {file_type.description}.")
+                return json.dumps({"headline": headline, "canSimulate": True, "isForSimulator": True})
+            inputs = opener.open_inputs(names)
+            analyze = _analyze_confs if inputs.primary_type is FileType.CONF else _analyze_recording
+            return json.dumps(analyze(inputs))
     except UserError as error:
         return json.dumps({"error": str(error)})
     except OSError as error:
@@ -63,7 +81,7 @@ def render_shared_timeline_picture(encoded: str) -> str:
         encoded: The part of the link after `#outage=`, which is compressed JSON in URL-safe base64.
 
     Returns:
-        A JSON object with `html` (the headline) and `chart` (an SVG image), or with `error` if the link is damaged.
+        A JSON object as from `analyze_files`, with a `headline` and one of the `charts`, or with an `error`.
     """
     try:
         content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(encoded), MAX_SHARED_CHART_BYTES)
@@ -71,21 +89,54 @@ def render_shared_timeline_picture(encoded: str) -> str:
         svg = render_picture_svg(picture)
     except ValueError, zlib.error, msgspec.DecodeError:
         return json.dumps({"error": "This link is incomplete or damaged. Copy the entire link and try again."})
-    return json.dumps({"html": f"<h2>{_render_inline(headline)}</h2>", "chart": svg})
+    return json.dumps({"headline": _render_heading(headline), "charts": {"dark": svg}})
 
 
-def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
-    if inputs.primary_type is FileType.CONF:
-        report = lint_inputs(inputs)
-        chart = None
-    elif inputs.primary_type is FileType.LOG:
-        report = build_explain_report(inputs)
-        chart = draw_incident_picture(inputs.merged, theme)
-    else:
-        return {"openInSimulator": True}
+def _analyze_confs(inputs: Inputs) -> dict[str, Any]:
+    """Return the result for corosync.conf files. The text area has no line numbers, so a bad line is quoted."""
+    bad_lines = [*_iter_bad_lines(inputs)]
+    try:
+        result = _describe_report(lint_inputs(inputs))
+    except ConfError as error:
+        result = {"headline": _render_heading(str(error))}
+    return result | {"headline": result["headline"] + _render_preformatted(bad_lines), "canSimulate": not bad_lines}
+
+
+def _iter_bad_lines(inputs: Inputs) -> Iterator[str]:
+    """Yield the line at which corosync would reject each file, with its place."""
+    for source, text in inputs.conf_texts.items():
+        try:
+            parse(text, source.name)
+        except ConfError as error:
+            line = "".join(text.split("\n")[error.line - 1 : error.line])
+            yield f"{source.name}, line {error.line}: {escape_controls(line.strip())[:MAX_QUOTED_CHARS]}"
+
+
+def _analyze_recording(inputs: Inputs) -> dict[str, Any]:
+    """Return the result for logs and captures. If the captures can't be read, it says why, and has the logs' report."""
+    inputs.needs_packets = False
+    try:
+        has_capture = inputs.capture is not None
+    except UserError as error:
+        needs_key = isinstance(error, MissingKeyError)
+        problem = _KEY_REQUEST if needs_key else str(error)
+        if not inputs.sources[FileType.LOG]:
+            return {"headline": _render_heading(problem), "needsKey": needs_key}
+        inputs.sources[FileType.CAPTURE].clear()
+        result = _analyze_recording(inputs)
+        headline = f"{result['headline']}<p><b>{_render_inline(problem)}</b></p>"
+        return result | {"headline": headline, "needsKey": needs_key, "canSimulate": False}
+    report = build_explain_report(inputs)
+    pictures = draw_incident_pictures(inputs.merged, {"dark": DARK, "light": LIGHT})
+    charts = {scheme: render_picture_svg(picture) for scheme, picture in pictures.items()}
+    result = _describe_report(report, pictures.get("dark"))
+    return result | {"charts": charts or None, "canSimulate": True, "hasCapture": has_capture}
+
+
+def _describe_report(report: Report, chart: TimelinePicture | None = None) -> dict[str, Any]:
     return {
-        "html": "".join(_render_report(report)),
-        "chart": render_picture_svg(chart) if chart is not None else "",
+        "headline": _render_heading(report.headline),
+        "details": "".join(_render_sections(report)),
         "post": _render_forum_post(report, chart),
     }
 
@@ -100,13 +151,16 @@ def _render_forum_post(report: Report, chart: TimelinePicture | None) -> tuple[s
         url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content, zlib.Z_BEST_COMPRESSION)).decode()
         label = "View the timeline of this outage"
     markdown = "\n".join(render_markdown(report))
-    html = "".join(_render_report(report, short=True))
+    html = _render_heading(report.headline) + "".join(_render_sections(report, short=True))
     return f"{markdown}\n\n[{label}]({url})", f'{html}<p><a href="{url}">{label}</a></p>'
 
 
-def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:
-    """Yield the HTML of a report."""
-    yield f"<h2>{_render_inline(report.headline)}</h2>"
+def _render_heading(text: str) -> str:
+    return f"<h2>{_render_inline(text)}</h2>"
+
+
+def _render_sections(report: Report, *, short: bool = False) -> Iterator[str]:
+    """Yield the HTML of a report, except for its headline."""
     for section in report.iter_sections(short=short):
         if section.is_prose and section.items:
             yield from (f"<p>{_render_inline(item.text)}</p>" for item in section.items)

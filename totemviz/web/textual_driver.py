@@ -9,10 +9,11 @@ import asyncio
 import json
 import os
 import sys
+import time
 from contextlib import suppress
 from functools import partial
 from threading import Thread
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from textual import events
 from textual._xterm_parser import XTermParser  # This API is private, but `packages.txt` pins its version.
@@ -23,15 +24,20 @@ from textual.geometry import Size
 from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
+from totemviz.activities.lessons.runner import LessonRun
+from totemviz.errors import UserError
+from totemviz.sanitize import install_sanitizer
+from totemviz.tui.app import TotemvizApp, run_activity
 from totemviz.tui.faults.menu import NodeButton
 from totemviz.tui.terminal.input_queue import ExternalInput
 from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.views.drawing.theme import DARK, LIGHT
+from totemviz.web.bookmarks.address import find_address
+from totemviz.web.bookmarks.making import Bookmarker
+from totemviz.web.bookmarks.opening import open_bookmark
+from totemviz.web.bookmarks.schema import decode_bookmark, encode_bookmark
 from totemviz.web.html_panels import render_page_state
-
-if TYPE_CHECKING:
-    from totemviz.tui.app import TotemvizApp
 
 ENTER_APPLICATION_MODE = "\x1b[?1049h\x1b[?1000h\x1b[?1003h\x1b[?1006h\x1b[?25l\x1b[?2004h\x1b[?2026$p"
 """Enables the alternate screen, SGR mouse tracking, and bracketed paste, hides the cursor, and queries for
@@ -74,6 +80,10 @@ POLLS_AFTER_FRAME = 4
 IDLE_POLL_FACTOR = 8
 """After `POLLS_AFTER_FRAME` polls without a new frame, the interval is this many times longer."""
 
+MIN_BOOKMARK_INTERVAL_S = 0.1
+BOOKMARK_INTERVAL_FACTOR = 20
+"""The minimum time between two bookmarks, as a multiple of the time that the first one took."""
+
 
 class BrowserDriver(Driver):
     """A Textual driver that connects an application to the xterm.js terminal in the browser.
@@ -86,12 +96,14 @@ class BrowserDriver(Driver):
         rows: The current height of the terminal.
         has_touch_screen: Whether the primary input device is a touch screen. The page sets this before an application
             starts.
+        link: The URL fragment that starts the next application. The page sets this too.
         active: The driver of the running application, or None between applications.
     """
 
     columns = 80
     rows = 24
     has_touch_screen = False
+    link = ""
     active: BrowserDriver | None = None
 
     def __init__(self, app: App[Any], **options: Any) -> None:
@@ -100,12 +112,17 @@ class BrowserDriver(Driver):
         self._parser = XTermParser()
         self._sent_state: dict[str, Any] = {}
         self._polls_since_frame = 0
+        self.bookmarker = Bookmarker(cast(TotemvizApp, app), self.link)
+        self._is_bookmark_outdated = True
+        self._next_bookmark_s = 0.0
+        self._bookmarked_lesson: LessonRun | None = None
         app.add_class(HTML_LESSON_CLASS)
         app.set_class(self.has_touch_screen, HTML_MENU_CLASS)
-        cast("TotemvizApp", app).workspace.keymap.buttons = TOUCH_BUTTONS if self.has_touch_screen else {}
+        cast(TotemvizApp, app).workspace.keymap.buttons = TOUCH_BUTTONS if self.has_touch_screen else {}
 
     def write(self, data: str) -> None:
         self._polls_since_frame = 0
+        self._is_bookmark_outdated = True
         print(data, end="", flush=True, file=sys.__stdout__)
 
     def start_application_mode(self) -> None:
@@ -140,27 +157,44 @@ class BrowserDriver(Driver):
         self._send_to_page({"openPage": url})
 
     def _send_to_page(self, message: dict[str, Any]) -> None:
-        self.write(f"\x1b]7378;{json.dumps(message)}\x07")
+        print(f"\x1b]7378;{json.dumps(message)}\x07", end="", flush=True, file=sys.__stdout__)
 
     def _poll_page_state(self) -> None:
         """Send the parts of the page state that have changed, and schedule the next poll."""
         if BrowserDriver.active is not self:
             return
         asyncio.get_running_loop().call_later(POLL_INTERVAL_S, self._poll_page_state)
+        self._send_bookmark()
         self._polls_since_frame += 1
         is_idle = self._polls_since_frame > POLLS_AFTER_FRAME
         is_idle_poll_due = self._polls_since_frame % IDLE_POLL_FACTOR == 0
         if is_idle and not is_idle_poll_due:
             return
         with suppress(NoMatches):  # A dialog or panel is still being composed.
-            app = cast("TotemvizApp", self.app)
+            app = cast(TotemvizApp, self.app)
             state = render_page_state(app)
             if changes := {key: value for key, value in state.items() if self._sent_state.get(key) != value}:
                 self._sent_state = state
+                self._is_bookmark_outdated = True
                 self._send_to_page(changes)
                 # A tab closes without warning, so don't wait for the autosave timer.
                 if app.workspace.autosaver is not None and not app.workspace.playback.is_moving:
                     app.workspace.autosaver.save()
+
+    def _send_bookmark(self) -> None:
+        """Send the address and the bookmark of the screen, if it has been redrawn since they were last sent."""
+        began_s = time.monotonic()
+        is_due = self._is_bookmark_outdated and began_s >= self._next_bookmark_s
+        if not is_due or (bookmark := self.bookmarker.make_bookmark()) is None:
+            return
+        self._is_bookmark_outdated = False
+        workspace = cast(TotemvizApp, self.app).workspace
+        if workspace.lesson is not self._bookmarked_lesson:  # Save a restart, or the old progress would take priority.
+            self._bookmarked_lesson = workspace.lesson
+            workspace.save_progress()
+        self._send_to_page({"place": {"hash": find_address(bookmark), "bookmark": encode_bookmark(bookmark)}})
+        cost_s = time.monotonic() - began_s
+        self._next_bookmark_s = began_s + max(MIN_BOOKMARK_INTERVAL_S, BOOKMARK_INTERVAL_FACTOR * cost_s)
 
     def _set_field(self, field_id: str, text: str) -> None:
         fields: list[Input | ChoiceField] = [*self.app.screen.query(Input), *self.app.screen.query(ChoiceField)]
@@ -228,6 +262,24 @@ def dispatch_input(method: str, *arguments: Any) -> None:
     if (driver := BrowserDriver.active) is not None:
         # Run the method in the application's context, because timers that are set outside of it never fire.
         driver.app.call_later(getattr(driver, method), *arguments)
+
+
+async def run_from_bookmark(text: str, paths: list[str]) -> str:
+    """Run the app at a bookmark that the page has kept, and return the error message if that fails, or else "".
+
+    `paths` has the visitor's files that were open, unless they are gone.
+    """
+
+    def start(app: TotemvizApp) -> None:
+        assert BrowserDriver.active is not None
+        open_bookmark(app, decode_bookmark(text), paths, BrowserDriver.active.bookmarker)
+
+    install_sanitizer()
+    try:
+        await run_activity(start)
+    except (UserError, OSError) as error:
+        return str(error)
+    return ""
 
 
 def set_terminal_size(columns: int, rows: int) -> None:

@@ -3,6 +3,7 @@
 A shared link contains the picture itself, as rows of colored text, so it reveals nothing that the picture doesn't show.
 """
 
+from collections.abc import Mapping
 from typing import Annotated, NamedTuple
 
 import msgspec
@@ -11,6 +12,7 @@ from rich.style import Style
 
 from totemviz.explain.incidents import RecordedIncidents
 from totemviz.recording.merge import MergedRecording
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import create_palette
 from totemviz.views.drawing.theme import Theme
 from totemviz.views.svg.renderer import Frame, render_svg
@@ -39,15 +41,19 @@ class TimelinePicture(NamedTuple):
     rows: Annotated[list[_Row], msgspec.Meta(min_length=1, max_length=MAX_PICTURE_ROWS)]
 
 
-def draw_incident_picture(recording: MergedRecording, theme: Theme) -> TimelinePicture | None:
-    """Draw the Timeline view of a recording's worst incident, or return None if it shows no sequence of events."""
+def draw_incident_pictures(recording: MergedRecording, themes: Mapping[str, Theme]) -> dict[str, TimelinePicture]:
+    """Draw a recording's worst incident in each theme, or return {} if it shows no sequence of events."""
     incidents = RecordedIncidents(recording)
     has_duration = incidents.end_ns != 0
     if not (incidents.ranked and has_duration):
-        return None
+        return {}
     worst = incidents.ranked[0]
     scene = build_incident_scene(recording.timeline, worst.start_ns)
     canvas = draw_timeline(scene, PICTURE_COLUMNS, height=None).canvas
+    return {name: _pack_canvas(canvas, theme) for name, theme in themes.items()}
+
+
+def _pack_canvas(canvas: Canvas, theme: Theme) -> TimelinePicture:
     palette = create_palette(theme)
     styles: dict[tuple[str, str, bool], int] = {}  # The index of each distinct style, in order of first use.
     rows = []

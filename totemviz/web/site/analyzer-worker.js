@@ -1,19 +1,21 @@
 // Runs the log analyzer (log_analyzer.py). It has its own worker and bundle, so it starts faster than the simulator.
+import { installCipher } from "./cipher.js";
 import { DownloadError } from "./download.js";
 import { inputNames, startPython, writeInputs } from "./python.js";
 
 const pythonReady = startPython("analyzer", { TOTEMVIZ_PAGE: new URL("../", import.meta.url).href });
 
-function analyzeInputs(python, inputs, prefersLight) {
+function analyzeInputs(python, inputs, addedNames) {
     writeInputs(inputs);
-    return python.pyimport("totemviz.web.log_analyzer").analyze_files(python.toPy(inputNames), prefersLight);
+    installCipher(python);
+    return python.pyimport("totemviz.web.log_analyzer").analyze_files(python.toPy(inputNames), python.toPy(addedNames));
 }
 
-onmessage = async ({ data: { inputs, prefersLight, sharedChart } }) => {
+onmessage = async ({ data: { inputs, addedNames, sharedChart } }) => {
     try {
         const python = await pythonReady;
         const json = inputs
-            ? analyzeInputs(python, inputs, prefersLight)
+            ? analyzeInputs(python, inputs, addedNames)
             : python.pyimport("totemviz.web.log_analyzer").render_shared_timeline_picture(sharedChart);
         postMessage(JSON.parse(json));
     } catch (error) {

@@ -3,19 +3,22 @@ import { copyToClipboard } from "./clipboard.js";
 import { DownloadError, getFileUrl } from "./download.js";
 import { clearStatus, createButton, showAwaitedDownload } from "./status.js";
 
-const ACTIONS_HTML = `
-    <p><button id="copy">Copy report and link</button>
-    Both include host names and addresses.</p>
-    <p><button id="open-logs">Open in the simulator</button></p>`;
+const COPY_HTML = `<p><button id="copy">Copy report and link</button> Both include host names and addresses.</p>`;
+const OPEN_HTML = `<p><button id="open-logs">Open in the simulator</button></p>`;
+const ADD_KEY_HTML = `<p><label>Add the key: <input id="add-key" type="file"></label></p>`;
+const GO_BACK_HTML = `<p>This isn't about your files or text. <button id="own-report">Show my report</button></p>`;
 
 const byId = id => document.getElementById(id);
 const section = byId("report");
 const pendingReplies = []; // The worker replies in the order of the requests.
 let isWorkerReady = false;
 let latestRequest;
+let charts; // The timeline of the current report, by color scheme.
 
 const stylesheet = getFileUrl("analyzer.css");
 document.head.append(Object.assign(document.createElement("link"), { rel: "stylesheet", href: stylesheet }));
+
+new MutationObserver(drawChart).observe(document.documentElement, { attributeFilter: ["data-color-scheme"] });
 
 let worker = startWorker(); // This is undefined after a failed download, so that the next request starts another one.
 
@@ -41,8 +44,13 @@ function handleMessage({ data }) {
     pendingReplies.shift()(data);
 }
 
+function drawChart() {
+    const figure = section.querySelector("figure");
+    if (figure) figure.innerHTML = charts[document.documentElement.dataset.colorScheme] ?? charts.dark;
+}
+
 /** Send a request to the worker and show the result. Return the result, or {} if a newer request has replaced it. */
-async function showResult(request, { shouldScroll = true } = {}) {
+async function showResult(request, { shouldScroll = true, goBack } = {}) {
     const loading = `Loading the log analyzer. The first visit downloads about ${document.body.dataset.analyzerMb} MB.`;
     section.textContent = isWorkerReady ? "Analyzing…" : loading;
     section.className = "loading";
@@ -60,14 +68,20 @@ async function showResult(request, { shouldScroll = true } = {}) {
     section.textContent = result.error ?? "";
     if (result.canRetry) {
         await new Promise(resolve => section.append(" ", createButton("Try again", resolve)));
-        return showResult(request);
+        return showResult(request, { goBack });
     }
-    if (result.html) {
-        const chart = result.chart && `<figure tabindex="0">${result.chart}</figure>`; // The keyboard can scroll it.
-        const extras = chart + (result.post ? ACTIONS_HTML : "");
-        section.innerHTML = result.html.replace("</h2>", () => `</h2>${extras}`);
-        if (shouldScroll) (isTyping ? textArea : section).scrollIntoView();
+    if (result.headline) {
+        charts = result.charts;
+        const figure = charts && `<figure tabindex="0"></figure>`; // The keyboard can scroll it.
+        const extras = [result.needsKey && ADD_KEY_HTML, figure, result.post && COPY_HTML, result.canSimulate && OPEN_HTML];
+        section.innerHTML = result.headline + extras.filter(Boolean).join("") + (result.details ?? "");
+        drawChart();
     }
+    if (goBack) {
+        section.insertAdjacentHTML("afterbegin", GO_BACK_HTML);
+        byId("own-report").onclick = () => goBack();
+    }
+    if (result.headline && shouldScroll) (isTyping ? textArea : section).scrollIntoView();
     return result;
 }
 
@@ -77,19 +91,25 @@ function clearReport() {
     section.textContent = "";
 }
 
-/** Show the report for the inputs, or pass them to `openInSimulator` if they are captures or saved runs. */
-export async function analyze(inputs, openInSimulator, options) {
-    if (!inputs.length) return clearReport();
-    const prefersLight = document.documentElement.dataset.colorScheme === "light";
-    const result = await showResult({ inputs, prefersLight }, options);
-    if (result.openInSimulator) openInSimulator(inputs);
-    if (!result.post) return;
-    byId("copy").onclick = async () => {
-        await copyToClipboard(...result.post);
-        byId("copy").textContent = "Copied";
-    };
-    byId("open-logs").onclick = () => openInSimulator(inputs);
+/**
+ * Show the report for the inputs, and return the result of `analyze_files` in log_analyzer.py.
+ * The options are `addedNames` for that function, `shouldScroll`, and `goBack`, which shows the visitor's own report.
+ */
+export async function analyze(inputs, openInSimulator, options = {}) {
+    if (!inputs.length) {
+        clearReport();
+        return {};
+    }
+    const result = await showResult({ inputs, addedNames: options.addedNames ?? [] }, options);
+    if (result.canSimulate) byId("open-logs").onclick = () => openInSimulator(inputs);
+    if (result.post) {
+        byId("copy").onclick = async () => {
+            await copyToClipboard(...result.post);
+            byId("copy").textContent = "Copied";
+        };
+    }
+    return result;
 }
 
 /** Show the timeline that is encoded in a shared link. */
-export const showSharedChart = sharedChart => showResult({ sharedChart });
+export const showSharedChart = (sharedChart, options) => showResult({ sharedChart }, options);

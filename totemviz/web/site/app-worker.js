@@ -1,28 +1,21 @@
 // Runs the totemviz command line in a worker, so that the page stays responsive during a simulation.
-import { cbc } from "./aes.js";
+import { installCipher } from "./cipher.js";
 import { DownloadError } from "./download.js";
-import { fetchBundle, inputNames, loadBundleSync, startPython, unpackBundle, writeInputs } from "./python.js";
+import { fetchBundle, loadBundleSync, startPython, unpackBundle, writeInputs } from "./python.js";
 import { persistDirectory } from "./storage.js";
 
 const STATE_DIRECTORY = "/kept/totemviz"; // This path is part of the keys in IndexedDB, so it must not change.
-const WORKING_DIRECTORY = "/home/pyodide/Downloads"; // Files that are written here are offered as downloads.
+const WORKING_DIRECTORY = "/home/pyodide/Downloads";
+const CACHE_DIRECTORY = "/tmp/cache";
 const MIN_FRAME_BYTES = 5000; // A write of this size is a full screen, and not just terminal setup.
 
 let FS, python, driver, terminalSize, colorScheme, prefetchTimer;
 let queue = Promise.resolve();
 let latestRequest;
 
-/** Give recording/packets/crypto.py an AES-CBC implementation, because the cryptography package isn't bundled. */
-function installCipher() {
-    python.pyimport("totemviz.recording.packets.crypto").create_decryptor = key => {
-        const cipher = cbc(key.toJs(), new Uint8Array(16), { disablePadding: true });
-        return blocks => python.toPy(cipher.decrypt(blocks.toJs())).tobytes();
-    };
-}
-
 /** Fetch an example recording, whose captures are encrypted. Return false if the server can't be reached. */
 function downloadRecording(name) {
-    installCipher();
+    installCipher(python);
     return loadBundleSync(`recording-${name}`, { shouldRetry: false });
 }
 
@@ -39,7 +32,7 @@ async function initialize({ siteUrl, theme, prefersReducedMotion, hasTouchScreen
     const env = {
         TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver",
         TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
-        TOTEMVIZ_CACHE_DIR: "/tmp/cache",
+        TOTEMVIZ_CACHE_DIR: CACHE_DIRECTORY,
         TOTEMVIZ_CONFIG: `${STATE_DIRECTORY}/config.toml`,
         TOTEMVIZ_PAGE: siteUrl,
         TOTEMVIZ_THEME: theme,
@@ -63,7 +56,7 @@ async function initialize({ siteUrl, theme, prefersReducedMotion, hasTouchScreen
     if (colorScheme) driver.set_color_scheme(colorScheme);
     python.pyimport("totemviz.examples.recordings").download_recording = downloadRecording;
     python.pyimport("os").chdir(WORKING_DIRECTORY);
-    setInterval(offerDownloads, 500);
+    downloadSavedFiles();
 }
 
 async function prefetchRemainingModules() {
@@ -73,27 +66,35 @@ async function prefetchRemainingModules() {
     python.pyimport("importlib").invalidate_caches();
 }
 
-/** Send new files to the page as downloads. Python can't run at the same time, so no file is partly written. */
-function offerDownloads() {
-    for (const name of FS.readdir(WORKING_DIRECTORY)) {
-        const path = `${WORKING_DIRECTORY}/${name}`;
-        if (inputNames.includes(name) || !FS.isFile(FS.stat(path).mode)) continue;
-        postMessage({ download: { name, content: FS.readFile(path) } });
-        FS.unlink(path);
-    }
+/**
+ * Offer each file that the user saves as a download, in whichever directory it is.
+ * fileio/atomic.py completes every file by renaming a temporary one, so no file is partly written.
+ */
+function downloadSavedFiles() {
+    const { rename } = FS;
+    FS.rename = (source, target) => {
+        rename(source, target);
+        const isInternal = [STATE_DIRECTORY, CACHE_DIRECTORY].some(directory => target.startsWith(`${directory}/`));
+        if (isInternal || !source.endsWith(".partial")) return;
+        postMessage({ download: { name: target.split("/").at(-1), content: FS.readFile(target) } });
+        setTimeout(() => FS.analyzePath(target).exists && FS.unlink(target)); // The name can then be used again.
+    };
 }
 
-/** Run a totemviz command, or open the user's inputs in the simulator. */
+/** Return to a bookmark, open the user's inputs in the simulator, or run a totemviz command. */
 async function run(request) {
-    const { command = [], inputs = [] } = request;
+    const { hash = "", bookmark, command = [], inputs = [] } = request;
     if (!driver) return; // Initialization has failed, and the error has already been reported.
     if (inputs.length) {
         writeInputs(inputs);
-        installCipher();
+        installCipher(python);
     }
     postMessage({ started: true });
-    const cli = python.pyimport("totemviz.cli");
-    const error = await cli.run_in_browser(python.toPy(command), python.toPy(inputs.map(({ name }) => name)));
+    const paths = python.toPy(inputs.map(({ name }) => name));
+    driver.BrowserDriver.link = bookmark ? "" : hash;
+    const error = bookmark
+        ? await driver.run_from_bookmark(bookmark, paths)
+        : await python.pyimport("totemviz.cli").run_in_browser(python.toPy(command), paths);
     if (request === latestRequest) postMessage({ exited: error });
 }
 

@@ -8,6 +8,9 @@ export class DownloadError extends Error {
 
 export const getFileUrl = name => new URL(name, import.meta.url).href;
 
+/** Import a module. The browser doesn't say which of its files has failed, so `title` names them all. */
+export const importScripts = (path, title) => import(path).catch(() => Promise.reject(new DownloadError(title)));
+
 /** Return what `read` makes of the file's response. A connection can also break while `read` is running. */
 export async function download(name, read) {
     try {

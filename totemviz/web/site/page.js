@@ -1,19 +1,15 @@
 // The script of every page. It loads the simulator and the log analyzer only when they are needed.
-import { download, DownloadError } from "./download.js";
-import { makeInput, makeTextInput, readItem } from "./inputs.js";
-import { parseLink } from "./links.js";
-import { clearStatus, createButton, showError, showFatalError, showLoading, showSimulatorLoading } from "./status.js";
+import { download, DownloadError, importScripts } from "./download.js";
+import { parseLink, SIMULATOR_HASH } from "./links.js";
+import { addFiles, restoreReport, setUpReport } from "./report.js";
+import { clearStatus, showError, showFatalError, showSimulatorLoading } from "./status.js";
+import * as tab from "./tab.js";
+
+const PLACE_LOST = "This tab couldn't keep your place. If you changed a simulation, select “Resume a session.”";
 
 const { body } = document;
 let app; // A promise for the simulator, which is set when it starts to load.
-let analyzer; // The log analyzer's module, once it has loaded.
-// Only the log analyzer's page has a list of inputs and a text area.
-const chosen = document.getElementById("chosen");
-const textArea = document.getElementById("pasted");
-let chosenInputs = [];
-
-/** Import a module. The browser doesn't say which of its files has failed, so `title` names them all. */
-const importScripts = (path, title) => import(path).catch(() => Promise.reject(new DownloadError(title)));
+let routeCount = 0;
 
 function loadApp(link) {
     app ??= importScripts("./app.js", "the simulator's scripts").then(({ start }) => start(link));
@@ -34,92 +30,72 @@ async function fetchPreview(hash) {
     }
 }
 
-async function loadAnalyzer() {
-    if (!analyzer) {
-        showLoading(`Loading the log analyzer. The first visit downloads about ${body.dataset.analyzerMb} MB.`);
-        analyzer = await importScripts("./analyzer.js", "the log analyzer's scripts");
-        clearStatus();
-    }
-    return analyzer;
-}
-
-/** Show the simulator or the static page, depending on the URL. */
+/** Show the simulator or the static page, depending on the current entry of the browser's history. */
 async function route() {
-    const link = parseLink(location.hash, history.state?.savedRun);
-    if (link) return showSimulator(link);
-    clearStatus();
-    (await app?.catch(() => {}))?.hide();
-}
-
-async function showSimulator(link) {
+    const ownCount = ++routeCount;
+    if (!parseLink(location.hash)) {
+        await hideSimulator();
+        return restoreReport();
+    }
     showSimulatorLoading();
-    const preview = fetchPreview(link.hash);
+    const link = await findPlace();
+    const preview = link.bookmark ? undefined : fetchPreview(link.hash);
     const simulator = await loadApp(link);
-    if (link.hash !== location.hash) return;
+    if (ownCount !== routeCount) return;
     simulator.show(link);
     simulator.showPreview(link.hash, await preview);
 }
 
-function openInSimulator(inputs) {
-    history.pushState(null, "", "#file");
-    showSimulator({ hash: "#file", inputs });
-}
-
-/** List the chosen files and folders, each with a button that removes it. */
-function setChosenInputs(inputs) {
-    chosenInputs = inputs;
-    chosen?.replaceChildren(...inputs.map(input => {
-        const button = Object.assign(document.createElement("button"), { type: "button", textContent: "Remove" });
-        button.setAttribute("aria-label", `Remove ${input.name}`);
-        button.onclick = () => {
-            setChosenInputs(chosenInputs.filter(other => other !== input));
-            analyzeInputs({ shouldScroll: false }); // The next button must not move away under the user's finger.
-        };
-        const item = document.createElement("li");
-        item.append(input.name, " ", button);
-        return item;
-    }));
-}
-
-/** Analyze the chosen inputs together with the pasted text. Captures and saved runs open in the simulator. */
-async function analyzeInputs(options) {
-    await loadAnalyzer();
-    const pasted = textArea?.value.trim() ? [makeTextInput(textArea.value, chosenInputs)] : [];
-    analyzer.analyze([...chosenInputs, ...pasted], openInSimulator, options);
-}
-
-/** Add the files or file system entries that the user has selected or dropped. */
-async function openFiles(items) {
-    if (parseLink(location.hash)) {
-        // The report is part of the static page. The browser's Back button returns to the simulator.
-        history.pushState(null, "", location.pathname);
-        await route();
-    }
-    if (!chosen) chosenInputs = []; // Without a list, earlier inputs could be neither seen nor removed.
-    const unreadable = [];
-    for (const item of items) {
-        const content = await readItem(item).catch(() => undefined);
-        if (content) setChosenInputs([...chosenInputs, makeInput(item.name, content, chosenInputs)]);
-        else unreadable.push(item.name);
-    }
-    await analyzeInputs();
-    showError(unreadable.length ? `Can't read ${unreadable.join(", ")}. Check the permissions, and try again.` : "");
-}
-
-async function analyzeExample() {
-    let log;
-    showLoading("Downloading example.log…");
-    try {
-        log = await download("example.log", response => response.blob());
-    } catch (error) {
-        return showError(error.message, createButton("Try again", analyzeExample));
-    }
+async function hideSimulator() {
     clearStatus();
-    // The example is from another cluster, so it is never combined with the user's inputs.
-    setChosenInputs([]);
-    if (textArea) textArea.value = "";
-    const content = await readItem(new File([log], "example.log"));
-    (await loadAnalyzer()).analyze([makeInput("example.log", content, [])], openInSimulator);
+    (await app?.catch(() => {}))?.hide();
+}
+
+/**
+ * Return what the current history entry opens in the simulator. This is a link from links.js. If the visitor has been
+ * there, it also has the `recordId`, the `bookmark`, and the `inputs` from tab.js.
+ */
+async function findPlace() {
+    const isHeaderLink = location.hash === SIMULATOR_HASH;
+    const recordId = tab.getEntryId("simulator") ?? (isHeaderLink ? tab.getLatestId("simulator") : undefined);
+    const record = tab.getRecord(recordId);
+    if (!record) return { ...parseLink(location.hash), ...(recordId && { notice: PLACE_LOST }) };
+    history.replaceState({ simulator: recordId }, "", record.hash);
+    const inputs = await Promise.all((record.inputs ?? []).map(tab.loadInput));
+    const hasFiles = inputs.length > 0 && inputs.every(Boolean);
+    const start = record.bookmark || hasFiles ? { hash: record.hash } : parseLink(record.hash);
+    return { ...start, recordId, bookmark: record.bookmark, inputs: hasFiles ? inputs : [] };
+}
+
+function openInSimulator(inputs, { replacesEntry = false } = {}) {
+    const recordId = tab.createId();
+    tab.saveRecord(recordId, { hash: "#file", inputs: tab.keepInputs(inputs) });
+    history[replacesEntry ? "replaceState" : "pushState"]({ simulator: recordId }, "", "#file");
+    route();
+}
+
+/** Open the files or file system entries that the user has selected or dropped. */
+async function openFiles(items) {
+    const isFromSimulator = Boolean(parseLink(location.hash));
+    if (isFromSimulator) {
+        // The report is part of the static page. The browser's Back button returns to the simulator.
+        routeCount += 1;
+        history.pushState(null, "", location.pathname);
+        await hideSimulator();
+    }
+    await addFiles(items, { isFromSimulator });
+}
+
+/** Follow the header's links without leaving the page if possible, because large files last only as long as the page. */
+function handleHeaderLink(event) {
+    const link = event.target.closest("a");
+    if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+    const isToSimulator = link.hash === SIMULATOR_HASH;
+    if (isToSimulator ? !app : link.pathname !== location.pathname) return;
+    event.preventDefault();
+    const isAlreadyThere = isToSimulator ? parseLink(location.hash) : !location.hash;
+    if (!isAlreadyThere) history.pushState(null, "", location.pathname + link.hash);
+    route();
 }
 
 function handleFileInput() {
@@ -138,16 +114,6 @@ function handleFileInput() {
         body.classList.remove("dropping");
         const items = [...event.dataTransfer.items].filter(({ kind }) => kind === "file");
         if (items.length) openFiles(items.map(item => item.webkitGetAsEntry() ?? item.getAsFile()));
-    });
-}
-
-/** Analyze the text area whenever the user stops typing. */
-function handlePastedText() {
-    let timer;
-    textArea.addEventListener("input", () => {
-        loadAnalyzer(); // Start loading immediately, because that takes a second or two.
-        clearTimeout(timer);
-        timer = setTimeout(analyzeInputs, 500);
     });
 }
 
@@ -182,9 +148,10 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
 } else {
     addEventListener("unhandledrejection", ({ reason }) => reason instanceof DownloadError && showFatalError(reason.message));
     addEventListener("popstate", route); // This also fires for links within the page.
+    addEventListener("pageshow", ({ persisted }) => persisted && route()); // Another page might have changed the record.
     handleFileInput();
-    if (textArea) handlePastedText();
-    document.getElementById("example")?.addEventListener("click", analyzeExample);
+    setUpReport(openInSimulator);
+    document.querySelector(".site-links").addEventListener("click", handleHeaderLink);
 
     // Preload the simulator while the pointer rests on the start button.
     const startButton = document.getElementById("start");
@@ -193,6 +160,4 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
     });
 
     route();
-    const [, sharedChart] = location.hash.match(/^#outage=([\w=-]+)/) ?? [];
-    if (sharedChart) loadAnalyzer().then(({ showSharedChart }) => showSharedChart(sharedChart));
 }
