@@ -30,13 +30,10 @@ MAX_STEPS = 25
 SWIPE_SPEED_PX_PER_S = 2000
 ADDRESSES = Addresses("https://example.org/sub/", "https://github.com/example/totemviz")
 
-CHROMIUM_OPTIONS = (
-    "--no-sandbox",
-    "--use-angle=swiftshader",
-    "--enable-unsafe-swiftshader",
-    "--disable-gpu-compositing",
-)
-"""Visitors have WebGL, which changes the terminal's elements. Only WebGL uses the slow emulation of a GPU."""
+CHROMIUM_OPTIONS = ("--no-sandbox", "--disable-gpu-compositing")
+WEBGL_OPTIONS = ("--use-angle=swiftshader", "--enable-unsafe-swiftshader")
+"""Visitors have WebGL, which changes the terminal's elements. It needs the slow emulation of a GPU."""
+NO_WEBGL_OPTIONS = ("--disable-gpu", "--disable-3d-apis")
 
 BROWSER_TEST = [pytest.mark.browser, pytest.mark.needs("browser")]
 """The `pytestmark` of a module that uses the `site` fixture."""
@@ -132,6 +129,12 @@ class BrowserUser:
     def press(self, *keys: str) -> None:
         for key in keys:
             self.page.keyboard.press(key)
+
+    def run_command(self, title: str) -> None:
+        """Run a command from the command palette."""
+        self.press("Control+p")
+        self.page.wait_for_selector("#dialog input", state="attached")
+        self.press(*title, "Enter")
 
     def step_until(self, pattern: str) -> None:
         """Step through a simulation until the headline matches a regular expression."""
@@ -266,18 +269,25 @@ def serve(directory: Path, root: str = "/") -> Iterator[str]:
 
 @contextmanager
 def open_site(
-    directory: Path, size: tuple[int, int] = (390, 844), *, uses_keyboard: bool = False, firefox: str = ""
+    directory: Path,
+    size: tuple[int, int] = (390, 844),
+    *,
+    uses_keyboard: bool = False,
+    has_motion: bool = False,
+    has_webgl: bool = False,
+    firefox: str = "",
 ) -> Iterator[BrowserUser]:
     """Open the site in a browser, and check afterward that no request left the site.
 
     If `directory` doesn't exist, the site is built there first. `firefox` is the path of a Firefox executable to use
-    instead of Chromium.
+    instead of Chromium. Animations and WebGL keep the browser busy, so they are off unless a test is about them.
     """
     from playwright.sync_api import sync_playwright
 
     if not directory.exists():
         build_site(directory, ADDRESSES)
     device = {"viewport": {"width": size[0], "height": size[1]}, "has_touch": not uses_keyboard}
+    device["reduced_motion"] = "no-preference" if has_motion else "reduce"
     root = ADDRESSES.root_path
     # After a failure, the browser is still writing its profile, and an error in the cleanup would hide that failure.
     temporary = TemporaryDirectory(ignore_cleanup_errors=True)
@@ -289,7 +299,7 @@ def open_site(
             context = playwright.chromium.launch_persistent_context(
                 profile,
                 executable_path=CHROMIUM,
-                args=CHROMIUM_OPTIONS,
+                args=CHROMIUM_OPTIONS + (WEBGL_OPTIONS if has_webgl else NO_WEBGL_OPTIONS),
                 permissions=["clipboard-read", "clipboard-write"],
                 base_url=url,
                 **device,
@@ -309,7 +319,7 @@ def open_site(
 @click.option("--firefox", default="", help="The path of a Firefox executable that supports WebDriver BiDi.")
 def main(lessons: tuple[str, ...], site: Path, size: tuple[int, int], keys: bool, firefox: str) -> None:
     """Play lessons to the end in a browser, and print how long each one took."""
-    with open_site(site, size, uses_keyboard=keys, firefox=firefox) as user:
+    with open_site(site, size, uses_keyboard=keys, has_motion=True, has_webgl=True, firefox=firefox) as user:
         for lesson in lessons:
             user.press_count = 0
             started_s = time.monotonic()

@@ -8,12 +8,13 @@ import zipfile
 from collections.abc import Iterator
 from compression import zstd
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from tests.commands import run_totemviz
 from tests.paths import TESTS
-from tests.web.browser import BROWSER_TEST, TIMEOUT_S, BrowserUser, open_site
+from tests.web.browser import BROWSER_TEST, TIMEOUT_S, BrowserUser, open_site, wait_until
 from totemviz.examples.recordings import find_recording
 
 pytestmark = BROWSER_TEST
@@ -22,11 +23,23 @@ CONFS = TESTS / "entrances" / "data"
 LOGS = sorted(find_recording("disk-stops-token").directory.glob("*.log"))
 
 
-@pytest.fixture
-def user(site: Path) -> Iterator[BrowserUser]:
+@pytest.fixture(scope="module")
+def shared_user(site: Path) -> Iterator[BrowserUser]:
     with open_site(site, (1000, 900), uses_keyboard=True) as user:
-        user.page.goto("analyze.html")
         yield user
+
+
+@pytest.fixture
+def user(shared_user: BrowserUser) -> BrowserUser:
+    """Return a user whose analyzer has no inputs. The tests share the page, so that Python seldom has to start."""
+    page = shared_user.page
+    if "analyze.html" in page.url:
+        page.click(".site-links >> text=Log analyzer")
+    else:
+        page.goto("analyze.html")
+    page.fill("#pasted", "")
+    remove_all(shared_user)
+    return shared_user
 
 
 def expect_text(user: BrowserUser, selector: str, text: str | list[str]) -> None:
@@ -59,6 +72,8 @@ def test_configurations_get_the_answer_of_the_commands(user: BrowserUser) -> Non
     expect_text(user, "#report", "line 47: unknown key totem.tokn")
     page.click("text=Open in the simulator")
     user.wait_for_text("Does your cluster have HA-managed guests?")
+    page.click(".site-links >> text=Log analyzer")
+    page.wait_for_selector("#report >> text=line 47")
 
 
 def test_files_with_one_name_and_a_paste_are_merged(user: BrowserUser) -> None:
@@ -87,7 +102,7 @@ def test_inputs_that_are_removed_during_the_analysis_leave_no_report(user: Brows
     page.add_init_script("""{
         const { set } = Object.getOwnPropertyDescriptor(Worker.prototype, "onmessage");
         Object.defineProperty(Worker.prototype, "onmessage", { set(handler) {
-            set.call(this, event => { handler(event); if (event.data.html) window.hasReplied = true; });
+            set.call(this, event => { handler(event); if (event.data.headline) window.hasReplied = true; });
         } });
     }""")
     page.reload()
@@ -124,7 +139,48 @@ def test_compressed_files_and_folders_are_read(user: BrowserUser, tmp_path: Path
     expect_answer_of_explain(user, folder)
 
 
-def test_capture_opens_in_the_simulator_with_its_key(user: BrowserUser) -> None:
-    user.page.set_input_files("#drop input", find_recording("one-write").list_input_paths())
-    user.wait_for_text("pve1.pcap.gz, pve2.pcap.gz")
-    user.wait_for_text("logical ring")
+def test_report_survives_a_capture_the_example_and_every_way_back(user: BrowserUser) -> None:
+    page = user.page
+    directory = find_recording("hung-disk").directory
+    logs = sorted(directory.glob("*.log"))
+    page.set_input_files("#drop input", logs[:2])
+    page.fill("#pasted", logs[2].read_text())
+    expect_text(user, "#report", "from pve1, pve2")
+    headline = page.inner_text("#report h2")
+
+    def expect_report() -> None:
+        page.wait_for_selector("#report:not(:has(#own-report)) #copy")
+        assert page.inner_text("#report h2") == headline
+        assert page.input_value("#pasted") == logs[2].read_text()
+
+    light_chart = page.inner_html("#report figure")
+    page.click("#color-scheme")
+    wait_until(lambda: page.inner_html("#report figure") != light_chart, "the timeline kept its colors")
+    page.click("#example")
+    page.click("#own-report")
+    expect_report()
+    page.click("text=Why did my node reboot?")
+    page.go_back()
+    expect_report()
+
+    page.set_input_files("#drop input", directory / "pve1.pcap.gz")
+    page.wait_for_selector("#add-key")
+    expect_report()
+    page.set_input_files("#add-key", directory / "authkey")
+    page.wait_for_selector("#open-logs")
+    headline = page.inner_text("#report h2")
+    page.set_input_files("#drop input", directory / "scenario.toml")  # This opens by itself, and isn't listed.
+    page.wait_for_selector(".running")
+    page.go_back()
+    expect_report()
+    expect_text(user, "#chosen li", ["pve1.log", "pve2.log", "pve1.pcap.gz", "authkey"])
+    assert page.url.endswith("/analyze.html")
+    assert not [value for value in page.evaluate("Object.values(localStorage)") if len(value) > 100]
+
+
+def test_files_that_are_too_large_to_keep_are_reported_after_a_reload(user: BrowserUser) -> None:
+    content = b"\x89PNG\r\n\x1a\n" + Random(0).randbytes(6_000_000)
+    user.page.set_input_files("#drop input", {"name": "huge.png", "mimeType": "image/png", "buffer": content})
+    expect_text(user, "#report", "huge.png")
+    user.page.reload()
+    expect_text(user, "#status", "huge.png")

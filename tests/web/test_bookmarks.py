@@ -26,6 +26,7 @@ from totemviz.web.bookmarks.address import find_address
 from totemviz.web.bookmarks.making import Bookmarker
 from totemviz.web.bookmarks.opening import open_bookmark
 from totemviz.web.bookmarks.schema import decode_bookmark, encode_bookmark
+from totemviz.web.html_panels import FINISHED_HTML, render_page_state
 
 pytestmark = pytest.mark.slow
 
@@ -115,9 +116,7 @@ async def check_return(
         expected = await go_on(tab)
         assert expected[0][0] != first_screen
     async with reload(bookmark, paths) as tab:
-        for (text, address), (expected_text, expected_address) in zip(await go_on(tab), expected, strict=True):
-            assert text == expected_text
-            assert address == expected_address
+        assert await go_on(tab) == expected
 
 
 def open_demo(app: TotemvizApp) -> None:
@@ -148,7 +147,7 @@ open_token_lesson = open_activity("lesson", "lost-packet")
 open_level = open_activity("lesson", "break-order")
 
 CASES = {  # How to open the screen, the keys before the reload, the address, and the keys after it.
-    "stepped sandbox": (open_sandbox, "right right 3", "#run", "right"),
+    "stepped sandbox": (open_sandbox, "right right 2", "#run", "right"),
     "branches": (open_sandbox, "m right right left left w right", "#run", "u"),
     "start screen": (open_sandbox, "m right escape", "#play", "escape"),
     "demo": (open_demo, "right right", "#run", "right"),
@@ -159,7 +158,7 @@ CASES = {  # How to open the screen, the keys before the reload, the address, an
     "lesson": (open_token_lesson, "m right right", "#lesson=lost-packet", "right"),
     "level": (open_level, "enter enter left", "#lesson=break-order", "u"),
     "recording": (open_recording, "right right 4", "#recording=one-write", "right"),
-    "own logs": (open_logs, "escape right right", "#file", "right"),
+    "own logs": (open_logs, "escape right right left", "#file", "left"),
     "talk": (open_talk, "pagedown pagedown", "#run", "pagedown"),
     "detour": (open_talk, "pagedown m right", "#run", "pagedown"),
 }
@@ -190,6 +189,14 @@ async def test_finished_lesson_stays_at_its_end() -> None:
     await check_return(open_token_lesson, move, "#lesson=lost-packet", [])
 
 
+async def test_link_to_a_finished_lesson_says_that_it_is_finished() -> None:
+    async with open_tab(open_token_lesson) as tab:
+        assert FINISHED_HTML not in render_page_state(tab.app)["lesson"]
+        await solve(tab, len(tab.workspace.lesson.lesson.steps))
+        await tab.call(open_token_lesson, tab.app)
+        assert FINISHED_HTML in render_page_state(tab.app)["lesson"]
+
+
 async def test_earlier_page_of_a_lesson_returns() -> None:
     async def move(tab: Tab) -> None:
         await solve(tab, 1)
@@ -212,12 +219,16 @@ async def test_free_play_returns_and_leads_back_to_the_lesson() -> None:
 
 
 async def test_answered_question_of_a_challenge_is_not_asked_again() -> None:
-    async def move(tab: Tab) -> None:
+    async with open_tab(open_activity("lesson", "challenge-1")) as tab:
         run = tab.workspace.lesson
         run.answer(run.question.get_correct_answer(run.named_events))
         await tab.call(tab.workspace.refresh)
-
-    await check_return(open_activity("lesson", "challenge-1"), move, "#lesson=challenge-1", [])
+        bookmark = tab.bookmark
+        assert tab.address == "#lesson=challenge-1"
+    async with reload(bookmark) as tab:
+        restored = tab.workspace.lesson
+        assert (restored.progress_key, restored.session.moment) == (run.progress_key, run.session.moment)
+        assert restored.phase is Phase.EXPLAIN
 
 
 async def test_stall_in_a_lesson_returns() -> None:

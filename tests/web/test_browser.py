@@ -59,27 +59,44 @@ FETCH_CACHED_RELEASE_JS = """async () => {
 }"""
 
 
-def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int]) -> None:
-    shutil.copytree(site, tmp_path / "site")  # The last check changes the files.
-    with open_site(tmp_path / "site") as user:
+def test_first_lesson_works_with_webgl(site: Path, sent_bytes: list[int]) -> None:
+    with open_site(site, has_webgl=True) as user:
         check_first_lesson_on_a_phone(user, sent_bytes)
         check_dialogs_on_a_phone(user)
-        check_lesson_on_a_phone(user)
+
+
+@pytest.mark.nightly
+def test_lesson_can_be_finished_with_animations(site: Path) -> None:
+    with open_site(site, has_motion=True, has_webgl=True) as user:
+        user.page.goto("#lesson=quorum")
+        user.complete_lesson("quorum")
+        assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
+
+
+def test_site_works_in_chromium(site: Path, tmp_path: Path) -> None:
+    shutil.copytree(site, tmp_path / "site")  # The last check changes the files.
+    with open_site(tmp_path / "site") as user:
+        check_home_page_leads_to_the_sandbox(user)
         check_experiments_on_a_phone(user)
         check_form_on_a_phone(user)
         check_cluster_dialog_on_a_phone(user)
         check_log_scrolls_on_a_phone(user)
         check_puzzle_on_a_phone(user)
+        check_dial_turns_by_touch(user)
+        assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
         user.page.set_viewport_size({"width": 1280, "height": 800})
+        check_two_futures_are_compared_packet_by_packet(user)
         check_lesson_by_keyboard(user)
         check_sharing_and_resuming(user)
         check_keyboard_can_leave_the_terminal(user)
         check_example_recording(user)
+        check_saved_files_are_downloaded(user)
         check_captures_and_downloads(user, tmp_path)
         check_log_analyzer(user, tmp_path)
         check_updates_and_offline_use(user, tmp_path / "site")
 
 
+@pytest.mark.nightly
 def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> None:
     resting_places = 6  # The token is at one of three nodes, or has just left it.
     with open_site(site, (1280, 800), uses_keyboard=True) as user:
@@ -102,20 +119,18 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
         assert count_token_places("no-preference", 100) > resting_places
 
 
-def test_two_futures_are_compared_packet_by_packet(site: Path) -> None:
-    with open_site(site, (1280, 800), uses_keyboard=True) as user:
-        user.page.emulate_media(reduced_motion="reduce")
-        user.page.goto("#play")
-        user.page.click("#menu >> text=Step through the token")
-        user.wait_for_text("receives the token")
-        user.press("m", "ArrowRight", "ArrowRight", "ArrowRight")
-        user.wait_for_text("multicasts message")
-        user.press("d", "2", "Enter")
-        user.wait_for_text("Action: drop")
-        user.press("c")
-        user.wait_for_text("aru is 70 instead of 71")
-        user.press("ArrowRight")
-        user.wait_for_text("difference 2 of 3")
+def check_two_futures_are_compared_packet_by_packet(user: BrowserUser) -> None:
+    user.page.goto("#play")
+    user.page.click("#menu >> text=Step through the token")
+    user.wait_for_text("receives the token")
+    user.press("m", "ArrowRight", "ArrowRight", "ArrowRight")
+    user.wait_for_text("multicasts message")
+    user.press("d", "2", "Enter")
+    user.wait_for_text("Action: drop")
+    user.press("c")
+    user.wait_for_text("aru is 70 instead of 71")
+    user.press("ArrowRight")
+    user.wait_for_text("difference 2 of 3")
 
 
 def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_bytes: list[int]) -> None:
@@ -139,9 +154,9 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         page.wait_for_selector("#dialog", state="hidden")
         assert "pve4" in page.evaluate(READ_TERMINAL_JS)
         page.go_back()
-        page.tap("#example")
-        page.wait_for_selector("#report figure >> text=pve4", state="detached")
-        page.wait_for_selector("#report h2 >> text=pve3")
+        page.wait_for_selector("#report figure >> text=pve4")
+        page.fill("#pasted", "")
+        page.wait_for_selector("#report:empty", state="attached")
         logs = find_recording("disk-stops-token").directory
         for name in ("pve1", "pve2"):
             page.set_input_files("#drop input", logs / f"{name}.log")
@@ -175,18 +190,17 @@ def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
         assert not page.is_visible("#preview")
 
 
-@pytest.mark.parametrize(("link", "text"), [("#stall", "writes on C"), ("#run", "receives the token")])
-def test_first_screen_does_not_wait_for_the_later_bundle(site: Path, link: str, text: str) -> None:
+def test_stall_does_not_wait_for_the_later_bundle(site: Path) -> None:
     with open_site(site, (1280, 800), uses_keyboard=True) as user:
         user.page.context.route("**/later.bundle", lambda _: None)  # The request is never answered.
         user.page.goto(".")
-        user.page.click(f"[href='{link}']")
+        user.page.click("[href='#stall']")
         user.page.wait_for_selector("body.running")
-        user.wait_for_text(text)
+        user.wait_for_text("writes on C")
 
 
 def test_recording_on_the_home_page_is_hidden_only_while_the_simulator_loads(site: Path) -> None:
-    with open_site(site) as user:
+    with open_site(site, has_motion=True) as user:
         page = user.page
         page.context.route("**/*.wasm", lambda _: None)  # The request is never answered.
         page.goto(".")
@@ -198,60 +212,71 @@ def test_recording_on_the_home_page_is_hidden_only_while_the_simulator_loads(sit
         page.wait_for_selector("#recording svg")
 
 
-def test_menus_leave_the_ring_visible_on_a_small_phone(site: Path) -> None:
+def test_site_fits_a_small_phone(site: Path) -> None:
     with open_site(site, (390, 664)) as user:
-        page = user.page
-        page.goto(".")
-        page.tap("text=Open the simulator")
+        user.page.goto(".")
+        user.page.tap("text=Open the simulator")
         user.wait_for_text("receives the token")
         for target in "pve1", "◆":
             check_menu_leaves_the_ring_visible(user, target)
-        page.goto("#lesson=token")
-        page.wait_for_selector("#lesson h2")
-        wait_until(lambda: page.evaluate("totemviz.terminal.rows") < 25, "the lesson didn't shrink the terminal")
+        user.page.goto("#lesson=token")
+        user.page.wait_for_selector("#lesson h2")
+        wait_until(lambda: user.page.evaluate("totemviz.terminal.rows") < 25, "the lesson didn't shrink the terminal")
         check_menu_leaves_the_ring_visible(user, "pve3")
+        check_buttons_drop_a_packet_and_switch_the_picture(user)
+        check_three_tasks_leave_room_for_the_buttons_below_them(user)
+        check_stall_by_touch(user)
+        check_start_screen_links_to_the_exercises(user)
 
 
-def test_small_phone_has_buttons_to_drop_a_packet_and_to_switch_the_picture(site: Path) -> None:
-    with open_site(site, (390, 664)) as user:
-        page = user.page
-        page.goto(".")
-        page.tap("text=Open the simulator")
-        user.wait_for_text("tap a node")
-        check_buttons_fit_a_finger(user, "#toolbar")
-        page.tap("#toolbar >> text=Ring/rack")
-        user.wait_for_text("pmxcfs")
-        page.tap("#toolbar >> text=Ring/rack")
-        page.tap("#toolbar >> text=Send message")
-        user.wait_for_text("Step or Play/pause")
-        page.tap("#toolbar >> text=Packet")
-        page.tap("#dialog >> text=Drop it")
-        user.wait_for_text("✕")
-        page.tap("#toolbar >> text=Inspect")
-        user.wait_for_text("token_seq")
+def check_buttons_drop_a_packet_and_switch_the_picture(user: BrowserUser) -> None:
+    page = user.page
+    page.goto("#run")
+    page.wait_for_selector(FREE_PLAY_SELECTOR)
+    user.wait_for_text("tap a node")
+    check_buttons_fit_a_finger(user, "#toolbar")
+    page.tap("#toolbar >> text=Ring/rack")
+    user.wait_for_text("pmxcfs")
+    page.tap("#toolbar >> text=Ring/rack")
+    page.tap("#toolbar >> text=Send message")
+    user.wait_for_text("Step or Play/pause")
+    page.tap("#toolbar >> text=Packet")
+    page.tap("#dialog >> text=Drop it")
+    user.wait_for_text("✕")
+    page.tap("#toolbar >> text=Inspect")
+    user.wait_for_text("token_seq")
 
 
-def test_three_tasks_leave_room_for_the_buttons_below_them_on_a_small_phone(site: Path) -> None:
-    with open_site(site, (390, 664)) as user:
-        page = user.page
-        page.goto("#lesson=the-problem")
-        page.wait_for_selector(".running")
-        packet_button = page.locator("#lesson .task [data-key=d]")
-        user.advance_lesson_to(packet_button)
-        panel = page.locator("#lesson").bounding_box()
-        row = page.locator("#lesson > p:last-child").bounding_box()
-        assert row["y"] + row["height"] <= panel["y"] + panel["height"]
-        check_buttons_fit_a_finger(user, "#lesson > p:last-child")
-        assert packet_button.inner_text() == "Packet"
-        assert packet_button.evaluate(MEASURE_TAP_HEIGHT_JS) >= MIN_TAP_SIZE_PX
+def check_three_tasks_leave_room_for_the_buttons_below_them(user: BrowserUser) -> None:
+    page = user.page
+    page.goto("#lesson=the-problem")
+    page.wait_for_selector(".running #lesson h2")
+    packet_button = page.locator("#lesson .task [data-key=d]")
+    user.advance_lesson_to(packet_button)
+    panel = page.locator("#lesson").bounding_box()
+    row = page.locator("#lesson > p:last-child").bounding_box()
+    assert row["y"] + row["height"] <= panel["y"] + panel["height"]
+    check_buttons_fit_a_finger(user, "#lesson > p:last-child")
+    assert packet_button.inner_text() == "Packet"
+    assert packet_button.evaluate(MEASURE_TAP_HEIGHT_JS) >= MIN_TAP_SIZE_PX
 
 
-def test_start_screen_links_to_the_exercises(site: Path) -> None:
-    with open_site(site, (390, 664)) as user:
-        user.page.goto("#play")
-        user.page.tap("#menu >> text=Write your own Totem")
-        user.page.wait_for_url("**/manual/guides/write-your-own-totem.html")
-        assert "totemviz build" in user.page.inner_text("article")
+def check_stall_by_touch(user: BrowserUser) -> None:
+    """The nightly tier also watches the stall to its end, which takes half a minute."""
+    user.page.goto("#stall")
+    user.page.wait_for_selector("#toolbar >> text=Stall/release")
+    user.wait_for_footer("ZFS")
+    user.tap_terminal_text("(ext4)")
+    user.wait_for_text("(ZFS)")
+    user.page.tap("#toolbar >> text=Stall/release")
+    user.wait_for_text("stalled")
+
+
+def check_start_screen_links_to_the_exercises(user: BrowserUser) -> None:
+    user.page.goto("#play")
+    user.page.tap("#menu >> text=Write your own Totem")
+    user.page.wait_for_url("**/manual/guides/write-your-own-totem.html")
+    assert "totemviz build" in user.page.inner_text("article")
 
 
 def check_menu_leaves_the_ring_visible(user: BrowserUser, target: str) -> None:
@@ -297,7 +322,7 @@ def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> N
     page = user.page
     page.goto(".")
     downloads = {url.rpartition("/")[2] for url in user.requested_urls}
-    scripts = {"page.js", "download.js", "inputs.js", "links.js", "status.js", "color-scheme.js"}
+    scripts = {"page.js", "download.js", "inputs.js", "links.js", "report.js", "tab.js", "status.js", "color-scheme.js"}
     assert downloads == {"", "shared.css", "page.css", *scripts, "logo.svg", "overview-narrow.svg"}
     sent_bytes.clear()
     page.tap("text=Start the first lesson")
@@ -324,12 +349,11 @@ def check_dialogs_on_a_phone(user: BrowserUser) -> None:
     user.wait_for_text(find_lesson("lost-packet").steps[0].title)
 
 
-def check_lesson_on_a_phone(user: BrowserUser) -> None:
+def check_home_page_leads_to_the_sandbox(user: BrowserUser) -> None:
     page = user.page
-    page.go_back()
+    page.goto(".")
     page.tap("[href='#lesson=quorum']")
-    user.complete_lesson("quorum")
-    assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
+    page.wait_for_selector(".running #lesson h2")
     page.go_back()
     page.wait_for_selector("#recording svg")
     assert not page.inner_text("#status"), "the loading message is gone"
@@ -454,7 +478,9 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     page.goto(page.evaluate("delete navigator.clipboard, navigator.clipboard.readText()"))
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     user.wait_for_text("Packet  Source")
+    assert "#run=" in page.url
     user.press("w")
+    page.wait_for_url("**/#run")
     user.wait_for_text("to see what happens")
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
@@ -462,8 +488,8 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     user.wait_for_text("you: write", "You: write")
     user.press("1")
     user.wait_for_text("page cache")
+    page.goto("about:blank")  # The progress must come from the browser's storage.
     page.goto("#lesson=lost-packet")
-    page.reload()  # The progress must come from the browser's storage.
     page.wait_for_selector(".running")
     user.wait_for_text(find_lesson("lost-packet").steps[1].title)
 
@@ -492,6 +518,18 @@ def check_example_recording(user: BrowserUser) -> None:
     user.wait_for_text("Packet  Source")
 
 
+def check_saved_files_are_downloaded(user: BrowserUser) -> None:
+    for name in ("my timeline", "~/home.svg", "/tmp/elsewhere.svg", "my timeline"):
+        user.run_command("export the timeline")
+        user.wait_for_text("File name")
+        user.press("Control+e", "Control+u", *name)
+        with user.page.expect_download() as download:
+            user.press("Enter")
+        assert download.value.suggested_filename == Path(name).name
+        assert "<svg" in download.value.path().read_text(encoding="utf-8")
+        user.wait_for_text(f"Saved the image as {name}.")
+
+
 def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
     page = user.page
     key = b"".join(hashlib.sha256(bytes([index])).digest() for index in range(8))
@@ -499,7 +537,9 @@ def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
     page.set_input_files(
         "#files", [write_encrypted_capture(directory / "ring.pcap", keys=(key,) * 4), directory / "authkey"]
     )
-    user.wait_for_text("ring.pcap")
+    page.wait_for_url("**/#file")
+    page.wait_for_selector(".running")
+    wait_until(lambda: "ring.pcap" in page.evaluate(READ_TERMINAL_JS), "the capture didn't open")
 
     command = ["export", "--for", "10s", "--out", "run.jsonl"]
     with page.expect_download() as download:
@@ -525,8 +565,13 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     (link,) = re.findall('href="(.*?)"', html)
     assert markdown.endswith(f"({link})")
 
+    page.goto("analyze.html")
+    page.wait_for_selector("#copy")  # The header's link would also return to this report.
     page.goto(link)
+    page.wait_for_selector("#own-report")
     page.wait_for_selector("#report figure >> text=alpha")
+    page.get_by_label("Remove pve1.log").click()
+    assert "#" not in page.url
     page.fill("#pasted", "Mar 10 03:12:04 pve2 watchdog-mux[7]: client watchdog expired - disable watchdog updates")
     page.wait_for_selector("#report h2 >> text=pve2")
 
@@ -551,9 +596,10 @@ def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
 
 
 @pytest.mark.parametrize("size", [(1280, 800), (390, 844)], ids=["desktop", "phone"])
+@pytest.mark.nightly
 def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
     is_phone = size[0] < size[1]
-    with open_site(site, size, uses_keyboard=not is_phone) as user:
+    with open_site(site, size, uses_keyboard=not is_phone, has_motion=True) as user:
         user.page.goto(".")
         user.page.click("a >> text=Watch an fsync stall")
         user.page.wait_for_selector("body.running")  # Until then, the terminal has text but is hidden.
@@ -575,21 +621,20 @@ def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
         user.check_accessibility()
 
 
-def test_dial_turns_by_touch(site: Path) -> None:
-    with open_site(site) as user:
-        user.page.goto("#play")
-        user.page.tap("#menu >> text=Watch an fsync stall")
-        user.wait_for_footer(" dial ")
-        user.tap_terminal_text(" dial ")
-        user.wait_for_text("■ disk stalled")
-        user.drag_between_terminal_texts("●", "1 ms")
-        user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
-        user.wait_for_text("A file is written")  # This note appears only when all runs of the position have finished.
-        user.press("End")
-        user.page.wait_for_selector("#headline:has-text('stalls for 100 s')", state="attached")
-        assert "Simulating" not in user.visible_text  # The site includes the results.
-        user.tap_terminal_text("7 s")
-        user.wait_for_text("■ node C removed")
-        assert "■ fsync stalls" in user.visible_text
-        user.tap_terminal_text("open this run")
-        user.wait_for_text("to go back")
+def check_dial_turns_by_touch(user: BrowserUser) -> None:
+    user.page.goto("#play")
+    user.page.tap("#menu >> text=Watch an fsync stall")
+    user.wait_for_footer(" dial ")
+    user.tap_terminal_text(" dial ")
+    user.wait_for_text("■ disk stalled")
+    user.drag_between_terminal_texts("●", "1 ms")
+    user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
+    user.wait_for_text("A file is written")  # This note appears only when all runs of the position have finished.
+    user.press("End")
+    user.page.wait_for_selector("#headline:has-text('stalls for 100 s')", state="attached")
+    assert "Simulating" not in user.visible_text  # The site includes the results.
+    user.tap_terminal_text("7 s")
+    user.wait_for_text("■ node C removed")
+    assert "■ fsync stalls" in user.visible_text
+    user.tap_terminal_text("open this run")
+    user.wait_for_text("to go back")

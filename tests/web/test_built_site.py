@@ -8,6 +8,7 @@ from urllib.parse import unquote, urldefrag, urljoin
 
 import pytest
 
+from tests.tiers import IS_NIGHTLY
 from tests.web.browser import ADDRESSES, BROWSER_TEST, open_site
 from totemviz.activities.catalog import load_all_lessons
 from totemviz.activities.tracks import PUZZLE_TRACK
@@ -40,7 +41,7 @@ def test_every_link_works(site: Path, pages: dict[str, str]) -> None:
     broken = []
     for url, html in pages.items():
         for target, anchor in map(urldefrag, list_links(url, html)):
-            if target == ROOT and re.match("play$|run$|stall$|lesson=|dial=|run=|recording=", anchor):
+            if target == ROOT and re.match("play$|simulator$|run$|stall$|lesson=|dial=|run=|recording=", anchor):
                 continue
             if not target.startswith(urljoin(ROOT, "/")):
                 continue
@@ -59,7 +60,7 @@ def test_manual_links_to_every_lesson_and_to_the_analyzer(pages: dict[str, str])
 
 
 def test_every_page_has_the_same_header(pages: dict[str, str]) -> None:
-    expected = [ROOT, f"{ROOT}#play", f"{ROOT}manual/index.html", f"{ROOT}analyze.html", ADDRESSES.source_url]
+    expected = [ROOT, f"{ROOT}#simulator", f"{ROOT}manual/index.html", f"{ROOT}analyze.html", ADDRESSES.source_url]
     for url, html in pages.items():
         (header,) = re.findall("<header.*?</header>", html, re.DOTALL)
         assert [link for link in list_links(url, header) if not link.endswith((".svg", ".js"))] == expected, url
@@ -87,8 +88,7 @@ def test_pages_are_accessible_and_fit_a_phone(site: Path) -> None:
     chapters = [path.relative_to(site).as_posix() for path in sorted(site.glob("manual/how-it-works/*.html"))]
     with open_site(site) as user:
         page = user.page
-        page.emulate_media(reduced_motion="reduce")  # Animated pictures would keep the browser busy.
-        for path in (".", *chapters, "manual/no/such/page.html"):
+        for path in (".", *(chapters if IS_NIGHTLY else chapters[:1]), "manual/no/such/page.html"):
             response = page.goto(path)
             user.check_accessibility()
             assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), path

@@ -1,10 +1,11 @@
-"""Each file that the website downloads fails, is delayed, and then arrives."""
+"""Each file that the website downloads fails, is delayed, and then arrives. CI tries a sample of the files."""
 
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.tiers import IS_NIGHTLY
 from tests.web.browser import BROWSER_TEST, BrowserUser, open_site, wait_until
 from tests.web.network import Network, control_network
 
@@ -26,7 +27,6 @@ def network() -> Iterator[Network]:
 @pytest.fixture
 def user(site: Path, network: Network) -> Iterator[BrowserUser]:
     with open_site(site, (1000, 700), uses_keyboard=True) as user:
-        user.page.emulate_media(reduced_motion="reduce")  # Animated pictures would keep the browser busy.
         yield user
         network.restore()
 
@@ -57,7 +57,7 @@ def test_simulator_starts_after_any_failed_download(user: BrowserUser, network: 
     page.wait_for_selector(".running")
     needed = network.requested - page_files - OPTIONAL_FILES
     assert {"app.js", "app.css", "app-worker.js", "pyodide.asm.wasm", "start.bundle"} <= needed
-    for name in sorted(needed):
+    for name in sorted(needed) if IS_NIGHTLY else ("app-worker.js", "app.css", "pyodide.asm.wasm"):
         network.fail(name)
         visit(user, "#stall")
         check_error(user, name)
@@ -74,6 +74,10 @@ def test_lesson_starts_without_its_optional_files(user: BrowserUser, network: Ne
     network.fail(*OPTIONAL_FILES - {"later.bundle"}, "color-scheme.js", "shared.css", "page.css", "logo.svg")
     visit(user, "#lesson=token")
     user.page.wait_for_selector(".running #lesson h2")
+
+
+@pytest.mark.nightly
+def test_lesson_does_not_wait_for_its_preview(user: BrowserUser, network: Network) -> None:
     network.delay("preview-four-stages.json")
     visit(user, "#lesson=four-stages")
     network.wait_until_held()
@@ -100,7 +104,7 @@ def test_sandbox_waits_for_the_later_bundle_only_when_it_needs_it(user: BrowserU
     user.step_until("multicasts")
     user.step_until("receives the token")
     user.press("ArrowLeft", "ArrowUp", "ArrowDown")
-    page.wait_for_selector("#resume-link")  # Neither the autosave nor its reload needs the bundle.
+    page.wait_for_selector("#resume-link")  # Neither the autosave nor a reload needs the bundle.
     page.reload()
     user.wait_for_text("‖")
     user.step_until("passes")
@@ -145,18 +149,14 @@ def test_analyzer_reports_after_any_failed_download(user: BrowserUser, network: 
     page.wait_for_selector("#report h2")
     needed = network.requested - page_files - OPTIONAL_FILES
     assert {"example.log", "analyzer.js", "analyzer-worker.js", "pyodide.asm.wasm", "analyzer.bundle"} <= needed
-    for name in sorted(needed):
+    for name in sorted(needed) if IS_NIGHTLY else ("analyzer.js", "analyzer.bundle"):
         network.fail(name)
-        page.reload()
+        visit(user, "analyze.html")
+        page.wait_for_selector("#status:empty", state="attached")
         page.click("#example")
         check_error(user, name)
         network.delay(name)
-        if name in ("analyzer.js", "clipboard.js"):  # Only a reload makes the page request a module again.
-            with page.expect_navigation():
-                page.click(RETRY)
-            page.click("#example")
-        else:
-            page.click(RETRY)
+        page.click(RETRY)
         network.wait_until_held()
         page.wait_for_selector(".loading")
         network.restore()

@@ -39,7 +39,7 @@ def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> No
 def test_reader_controls_a_figure(site: Path) -> None:
     from playwright.sync_api import expect
 
-    with open_site(site, (390, 844)) as user:
+    with open_site(site, (390, 844), has_motion=True) as user:
         page = user.page
         page.clock.install()
         page.goto(PAGE)
@@ -90,7 +90,7 @@ def test_reader_controls_a_figure(site: Path) -> None:
 
 
 def test_recording_on_the_home_page_can_be_paused(site: Path) -> None:
-    with open_site(site) as user:
+    with open_site(site, has_motion=True) as user:
         user.page.goto(".")
         for button, state in ("Pause", "paused"), ("Play", "running"):
             user.page.get_by_role("button", name=button).tap()

@@ -1,25 +1,26 @@
 """A reload, a link, and the browser's Back button go where the visitor expects."""
 
-import re
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, BrowserUser, open_site, wait_until
-from totemviz.activities.catalog import find_lesson
-from totemviz.sim.scenario_files import parse_scenario
-from totemviz.units import SECOND
+from tests.tui.sessions import started
+from tests.web.browser import BROWSER_TEST, BrowserUser, open_site, wait_until
+from totemviz.activities.catalog import find_lesson, find_level
+from totemviz.examples.demos import find_talk_path, list_demo_paths
+from totemviz.examples.recordings import find_recording
+from totemviz.session.storage.serialize import serialize_session
+from totemviz.session.storage.share_strings import SHARE_URL_FRAGMENT, encode_share_string
+from totemviz.sim.scenario_files import dump_scenario, load_scenario
 
 pytestmark = BROWSER_TEST
 
-READ_STORED_FILE_JS = """path => new Promise(resolve => {
-    indexedDB.open("totemviz").onsuccess = ({ target }) => {
-        const files = target.result.transaction("files").objectStore("files");
-        const request = files.get(path ?? history.state?.savedRun ?? "");
-        request.onsuccess = () => resolve(new TextDecoder().decode(request.result?.content));
-    };
-})"""
+READ_POSITION_JS = """[
+    document.getElementById("headline")?.textContent ?? "",
+    JSON.parse(sessionStorage.getItem(`totemviz-tab-record-${history.state?.simulator}`))?.bookmark,
+]"""
 SOLARIZED_BACKGROUND = 0xFDF6E3
 READ_BACKGROUND_JS = "totemviz.terminal.buffer.active.getLine(0).getCell(0).getBgColor()"
 
@@ -27,7 +28,7 @@ READ_BACKGROUND_JS = "totemviz.terminal.buffer.active.getLine(0).getCell(0).getB
 @pytest.fixture
 def user(site: Path) -> Iterator[BrowserUser]:
     with open_site(site, (1280, 800), uses_keyboard=True) as user:
-        user.page.emulate_media(reduced_motion="reduce", color_scheme="dark")
+        user.page.emulate_media(color_scheme="dark")
         yield user
 
 
@@ -45,59 +46,136 @@ def choose(user: BrowserUser, text: str) -> None:
     user.page.locator("#dialog [data-option]", has_text=text).first.dispatch_event("click")
 
 
-def run_command(user: BrowserUser, title: str) -> None:
-    user.press("Control+p")
-    user.page.wait_for_selector("#dialog input", state="attached")
-    user.press(*title, "Enter")
+def read_position(user: BrowserUser) -> tuple[str, object]:
+    """Return the headline, and the position that the page has kept. The page gets the position first."""
+    headline, text = user.page.evaluate(READ_POSITION_JS)
+    _, bookmark = json.loads(text or "[0, {}]")
+    session = bookmark.get("session") or {}
+    return headline, bookmark.get("screen") or (session.get("position"), session.get("talk_place"))
 
 
-def wait_for_outcome(user: BrowserUser) -> float:
-    """Wait until the terminal shows an outcome, and return the time in its header, in seconds.
-
-    The page's own headline can change before the terminal has drawn the frame.
-    """
-    times: list[str] = []
-
-    def read_time() -> bool:
-        times.extend(re.findall(r"(?s)([\d.]+) s ‖.*Outcome", user.page.evaluate(READ_TERMINAL_JS)))
-        return bool(times)
-
-    wait_until(read_time, "the terminal shows no outcome")
-    return float(times[0])
+def wait_for_screen(user: BrowserUser, text: str) -> None:
+    user.page.wait_for_selector(".running #headline:not(:empty)", state="attached")
+    user.wait_for_text(text)
 
 
-def read_stored_file(user: BrowserUser, path: str | None = None) -> str:
-    """Return a file from the browser's storage, or "". By default, this is the autosave of the open session."""
-    return user.page.evaluate(READ_STORED_FILE_JS, path)
+def move(user: BrowserUser, *keys: str) -> None:
+    """Press each key, and wait until it has led to another step."""
+    for key in keys:
+        old_headline, _ = read_position(user)
+        user.press(key)
+        wait_until(lambda old=old_headline: read_position(user)[0] not in (old, ""), f"{key} had no effect")
 
 
-def read_stored_time_s(user: BrowserUser) -> float:
-    (branch,) = parse_scenario(read_stored_file(user), "autosave").saved_session.branches
-    return int(branch.cursor_time or branch.position_time) / SECOND
-
-
-def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> None:
+def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_path: Path) -> None:
+    """`test_bookmarks.py` compares the whole screen, in many more situations."""
     page = user.page
-    page.goto(".")
-    page.click("[href='#run']")
-    user.wait_for_text("receives the token")
-    run_command(user, "simulate my cluster")
+    visited = []
+
+    def open_link(link: str, text: str) -> None:
+        page.goto(link)
+        wait_for_screen(user, text)
+
+    def expect_place(address: str, headline: str, position: object) -> None:
+        def is_there() -> bool:  # A headline can begin with the time that has passed since the previous step.
+            new_headline, new_position = read_position(user)
+            return bool(new_headline) and headline.lower().endswith(new_headline.lower()) and new_position == position
+
+        wait_until(is_there, f"{address} didn't return to {headline}")
+        assert page.url.endswith(address)
+
+    def check_reload(address: str) -> None:
+        visited.append((address, *read_position(user)))
+        reload(user)
+        expect_place(*visited[-1])
+
+    open_link("#stall", "writes on C")
+    move(user, "x", "ArrowRight")
+    check_reload("#stall")
+
+    open_link("#dial=fsync-stall", "open this run")
+    move(user, "ArrowRight")
+    check_reload("#dial=fsync-stall")
+
+    open_link("#stall", "writes on C")
+    move(user, "x", "ArrowRight")
+    user.press("Enter", "Enter")
+    wait_for_address(user, "#run")
+    wait_for_screen(user, "to go back")
+    move(user, "ArrowRight")
+    check_reload("#run")
+
+    open_link("#lesson=lost-packet", find_lesson("lost-packet").steps[0].title)
+    move(user, "m", "ArrowRight")
+    check_reload("#lesson=lost-packet")
+
+    open_link("#lesson=break-order", find_level("break-order").task)
+    move(user, "Enter", "Enter")
+    check_reload("#lesson=break-order")
+
+    open_link("#recording=one-write", "each save a file")
+    move(user, "ArrowRight", "ArrowRight")
+    check_reload("#recording=one-write")
+
+    page.goto("#play")
+    page.click("#menu >> text=More experiments")
+    choose(user, "Watch a demo")
+    choose(user, load_scenario(list_demo_paths()[0])[0].title)
+    wait_for_address(user, "#run")
+    wait_for_screen(user, "‖")
+    move(user, "ArrowRight")
+    check_reload("#run")
+
+    talk_link = SHARE_URL_FRAGMENT + encode_share_string(load_scenario(find_talk_path())[0])
+    open_link(talk_link, "Chapter 1/")
+    move(user, "PageDown")
+    check_reload(talk_link)
+    move(user, "m")
+    visited.pop()
+    check_reload("#run")
+    user.wait_for_text("Detour")
+
+    page.set_input_files("#files", sorted(find_recording("hung-disk").directory.glob("*.log")))
+    page.click("text=Open in the simulator")
+    wait_for_screen(user, "REAL LOGS")
+    user.press("Escape")
+    move(user, "ArrowRight")
+    check_reload("#file")
+
+    saved_run = tmp_path / "run.toml"
+    saved_run.write_text(dump_scenario(serialize_session(started())), encoding="utf-8")
+    page.set_input_files("#files", saved_run)
+    wait_for_address(user, "#run")
+    wait_for_screen(user, "receives the token")
+    move(user, "ArrowRight", "ArrowRight")
+    visited.append(("#run", *read_position(user)))
+    page.click(".site-links >> text=Manual")
+    page.click(".site-links >> text=Simulator")
+    expect_place(*visited[-1])
+    page.go_back()
+    page.go_back()
+    expect_place(*visited.pop())
+
+    page.go_back()
+    expect_place(*visited.pop())
+    page.go_back()
+    page.wait_for_selector("#report #copy")
+    for place in reversed(visited):
+        page.go_back()
+        expect_place(*place)
+
+
+def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserUser) -> None:
+    page = user.page
+    user.run_command("simulate my cluster")
     user.wait_for_text("Nodes (up to")
     user.press("5", "Enter")
-    wait_until(lambda: "nodes = 5" in read_stored_file(user), "the cluster wasn't stored")
-    reload(user)
     user.wait_for_text("pve5")
-
     user.press("x", "Enter")
     user.wait_for_text("Action: cut the power")
-    user.step_until("Outcome")
-    time_s = wait_for_outcome(user)
-    wait_until(lambda: read_stored_time_s(user) == pytest.approx(time_s), "the position wasn't stored")
-    reload(user)
-    assert wait_for_outcome(user) == time_s
-
-    page.goto("about:blank")
-    page.goto("#run")  # A link isn't a reload, so it opens a new sandbox, which must not come first in the list.
+    page.goto("#play")
+    page.wait_for_selector("#menu")
+    page.goto("#run")
     user.wait_for_text("receives the token")
     assert "pve5" not in user.visible_text
     page.click("text=Resume a session")
@@ -107,17 +185,10 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     page.click("#menu >> text=Step through the token")
     wait_for_address(user, "#run")
     user.wait_for_text("receives the token")  # The address can change while the terminal still shows the old dialog.
-    assert "pve5" not in user.visible_text
     page.click("text=Resume a session")  # The link also works a second time.
     user.wait_for_text("enter resume")
     user.press("Enter")
-    assert wait_for_outcome(user) == time_s
-    wait_until(lambda: read_stored_file(user), "the history doesn't refer to the resumed session")
-    assert read_stored_time_s(user) == pytest.approx(time_s)
-    page.click(".site-links >> text=Simulator")
-    page.wait_for_selector("#menu")
-    page.go_back()
-    user.wait_for_text("Outcome")
+    user.wait_for_text("pve5")
 
 
 def test_address_names_the_screen_and_back_returns_to_it(user: BrowserUser) -> None:
@@ -135,7 +206,7 @@ def test_address_names_the_screen_and_back_returns_to_it(user: BrowserUser) -> N
     user.wait_for_text("writes on C")
     wait_for_address(user, "#stall")
 
-    run_command(user, "lose packets")
+    user.run_command("lose packets")
     wait_for_address(user, "#dial=packet-loss")
     page.go_back()
     page.wait_for_selector("#start")
@@ -152,8 +223,9 @@ def test_address_names_the_screen_and_back_returns_to_it(user: BrowserUser) -> N
     page.goto(link)
     wait_until(lambda: "#run=" not in user.visible_text and "‖" in user.visible_text, "the shared run didn't open")
     assert page.url == link
-    run_command(user, "step through the token")
+    user.run_command("step through the token")
     wait_for_address(user, "#run")
+    check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user)
 
 
 def test_bad_link_opens_a_menu_with_a_message(user: BrowserUser) -> None:
@@ -174,23 +246,10 @@ def test_bad_link_opens_a_menu_with_a_message(user: BrowserUser) -> None:
     user.check_accessibility()
     page.click("#menu >> text=Step through the token")
     page.wait_for_selector("#status:empty", state="attached")
+    check_chosen_theme_stays_until_the_switch_replaces_it(user)
 
 
-def test_finished_lesson_says_so_after_a_reload(user: BrowserUser) -> None:
-    user.page.goto("#lesson=the-problem")
-    user.page.wait_for_selector(".running")
-    assert "finished" not in user.page.inner_text("#lesson")
-    user.complete_lesson("the-problem")
-    wait_until(
-        lambda: "ever_finished" in read_stored_file(user, "/kept/totemviz/lessons/the-problem.json"),
-        "the progress wasn't stored",
-    )
-    reload(user)
-    assert "finished" in user.page.inner_text("#lesson")
-    user.check_accessibility()
-
-
-def test_chosen_theme_stays_until_the_switch_replaces_it(user: BrowserUser) -> None:
+def check_chosen_theme_stays_until_the_switch_replaces_it(user: BrowserUser) -> None:
     page = user.page
 
     def wait_for_background(color: int) -> None:
@@ -199,15 +258,14 @@ def test_chosen_theme_stays_until_the_switch_replaces_it(user: BrowserUser) -> N
     page.goto("#play")
     page.wait_for_selector(".running #menu")
     dark = page.evaluate(READ_BACKGROUND_JS)
-    run_command(user, "change the theme")
+    user.run_command("change the theme")
     choose(user, "solarized-light")
     wait_for_background(SOLARIZED_BACKGROUND)
     page.wait_for_selector("[data-color-scheme=light]")
-    reload(user)
-    wait_for_background(SOLARIZED_BACKGROUND)
     page.goto("analyze.html")
     page.wait_for_selector("[data-color-scheme=light]")
-    page.click("#color-scheme")
     page.goto("#play")
     page.wait_for_selector(".running #menu")
+    wait_for_background(SOLARIZED_BACKGROUND)
+    page.click("#color-scheme")
     wait_for_background(dark)

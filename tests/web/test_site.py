@@ -64,7 +64,7 @@ def test_pages_invent_no_address() -> None:
 @pytest.mark.slow
 def test_front_page_links_to_the_simulator_the_analyzer_and_every_lesson(pages: dict[str, str]) -> None:
     links = {link.removeprefix("./") for link in re.findall('<a [^>]*href="(.*?)"', pages["index.html"])}
-    assert {"#play", "analyze.html"} <= links
+    assert {"#simulator", "analyze.html"} <= links
     assert {link for link in links if link.endswith(".html") and not link.startswith("manual/")} <= {
         *pages,
         "talk.html",
@@ -172,8 +172,8 @@ async def test_button_takes_effect_after_the_key_that_closes_a_dialog(method, mo
         await user.command("lessons")
         dispatch_input("press_key", "escape")
         dispatch_input(method, *arguments)
-        await user.wait_until(lambda: render_page_state(user.app)["address"] != {"hash": "#play"})
-        assert render_page_state(user.app)["address"]["hash"] == "#run"
+        await user.wait_until(lambda: user.app.screen is user.simulator)
+        assert user.workspace.session.can_intervene and user.workspace.lesson is None
 
 
 def test_texts_name_only_buttons_that_the_toolbar_has() -> None:

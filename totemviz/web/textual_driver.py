@@ -80,9 +80,10 @@ POLLS_AFTER_FRAME = 4
 IDLE_POLL_FACTOR = 8
 """After `POLLS_AFTER_FRAME` polls without a new frame, the interval is this many times longer."""
 
-MIN_BOOKMARK_INTERVAL_S = 0.1
-BOOKMARK_INTERVAL_FACTOR = 20
-"""The minimum time between two bookmarks, as a multiple of the time that the first one took."""
+BOOKMARK_INTERVAL_S = 0.25
+"""The time between two bookmarks during an animation. A step gets its bookmark immediately."""
+MAX_BOOKMARK_CHARS_PER_S = 500_000
+"""A run can embed a large config.db, whose bookmarks must not take up all the time."""
 
 
 class BrowserDriver(Driver):
@@ -114,7 +115,7 @@ class BrowserDriver(Driver):
         self._polls_since_frame = 0
         self.bookmarker = Bookmarker(cast(TotemvizApp, app), self.link)
         self._is_bookmark_outdated = True
-        self._next_bookmark_s = 0.0
+        self._bookmarked_s = 0.0
         self._bookmarked_lesson: LessonRun | None = None
         app.add_class(HTML_LESSON_CLASS)
         app.set_class(self.has_touch_screen, HTML_MENU_CLASS)
@@ -164,7 +165,6 @@ class BrowserDriver(Driver):
         if BrowserDriver.active is not self:
             return
         asyncio.get_running_loop().call_later(POLL_INTERVAL_S, self._poll_page_state)
-        self._send_bookmark()
         self._polls_since_frame += 1
         is_idle = self._polls_since_frame > POLLS_AFTER_FRAME
         is_idle_poll_due = self._polls_since_frame % IDLE_POLL_FACTOR == 0
@@ -172,29 +172,30 @@ class BrowserDriver(Driver):
             return
         with suppress(NoMatches):  # A dialog or panel is still being composed.
             app = cast(TotemvizApp, self.app)
-            state = render_page_state(app)
-            if changes := {key: value for key, value in state.items() if self._sent_state.get(key) != value}:
+            state = {} if self.bookmarker.is_opening and not app.screen.is_modal else render_page_state(app)
+            changes = {key: value for key, value in state.items() if self._sent_state.get(key) != value}
+            self._is_bookmark_outdated |= bool(changes)
+            self._send_bookmark(app, min_age_s=0 if changes else BOOKMARK_INTERVAL_S)
+            if changes:
                 self._sent_state = state
-                self._is_bookmark_outdated = True
                 self._send_to_page(changes)
                 # A tab closes without warning, so don't wait for the autosave timer.
                 if app.workspace.autosaver is not None and not app.workspace.playback.is_moving:
                     app.workspace.autosaver.save()
 
-    def _send_bookmark(self) -> None:
-        """Send the address and the bookmark of the screen, if it has been redrawn since they were last sent."""
-        began_s = time.monotonic()
-        is_due = self._is_bookmark_outdated and began_s >= self._next_bookmark_s
+    def _send_bookmark(self, app: TotemvizApp, min_age_s: float) -> None:
+        """Send the address and the bookmark of the screen, if the last ones are outdated and `min_age_s` old."""
+        now_s = time.monotonic()
+        is_due = self._is_bookmark_outdated and now_s >= self._bookmarked_s + min_age_s
         if not is_due or (bookmark := self.bookmarker.make_bookmark()) is None:
             return
+        if app.workspace.lesson is not self._bookmarked_lesson:  # Otherwise, a reload would undo a restart.
+            self._bookmarked_lesson = app.workspace.lesson
+            app.workspace.save_progress()
+        text = encode_bookmark(bookmark)
+        self._send_to_page({"place": {"hash": find_address(bookmark), "bookmark": text}})
         self._is_bookmark_outdated = False
-        workspace = cast(TotemvizApp, self.app).workspace
-        if workspace.lesson is not self._bookmarked_lesson:  # Save a restart, or the old progress would take priority.
-            self._bookmarked_lesson = workspace.lesson
-            workspace.save_progress()
-        self._send_to_page({"place": {"hash": find_address(bookmark), "bookmark": encode_bookmark(bookmark)}})
-        cost_s = time.monotonic() - began_s
-        self._next_bookmark_s = began_s + max(MIN_BOOKMARK_INTERVAL_S, BOOKMARK_INTERVAL_FACTOR * cost_s)
+        self._bookmarked_s = now_s + len(text) / MAX_BOOKMARK_CHARS_PER_S
 
     def _set_field(self, field_id: str, text: str) -> None:
         fields: list[Input | ChoiceField] = [*self.app.screen.query(Input), *self.app.screen.query(ChoiceField)]

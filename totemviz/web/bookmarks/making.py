@@ -1,8 +1,8 @@
 """Describes the running app as a bookmark."""
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import cache
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -42,7 +42,8 @@ from totemviz.web.bookmarks.schema import (
 _NO_PROGRESS = ProgressRecord(completed_steps=0, total_steps=1)
 
 
-class ReturnToMark(NamedTuple):
+@dataclass(frozen=True)
+class ReturnToMark:
     """The callback that returns to a screen from before a reload. `show` replays it only if the visitor goes there."""
 
     mark: StallMark | DialMark
