@@ -142,7 +142,7 @@ class Story:
         }
         run = experiment.chain.worst_run
         self.session = Simulation(*resolve_scenario(experiment.chain.create_scenario(run), "figure"))
-        self.wait(run.start_ns / SECOND)
+        self.wait(run.fallen[-1].span.start_ns / SECOND)  # The link opens at the effect that the caption is about.
         event = self.session.timeline[self.session.cursor.position]
         self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))
 

@@ -183,4 +183,5 @@ def tell_ring_id(story: Story) -> None:
     story.step(
         "C no longer answers, so A and B time out and continue without it.",
         story.state.nodes[A].members == (A, B),
+        focus=[("corosync", C)],
     )
