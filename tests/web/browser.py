@@ -103,6 +103,8 @@ class BrowserUser:
         self.press_count = 0
         self.requested_urls: list[str] = []
         page.context.on("request", lambda request: self.requested_urls.append(request.url))
+        self.script_errors: list[str] = []
+        page.on("pageerror", lambda error: self.script_errors.append(f"{error.name}: {error.message}"))
         page.set_default_timeout(TIMEOUT_S * 1000)
 
     @property
@@ -307,6 +309,7 @@ def open_site(
         user = BrowserUser((context.pages or [context.new_page()])[0], uses_keyboard=uses_keyboard)
         yield user
         context.close()
+    assert [error for error in user.script_errors if error.startswith(("TypeError", "ReferenceError"))] == []
     own_prefixes = (url, f"blob:{urljoin(url, '/')}", "about:")
     assert [request for request in user.requested_urls if not request.startswith(own_prefixes)] == []
 

@@ -104,7 +104,7 @@ async function loadInputs(id) {
     const inputs = await Promise.all(record.inputs.map(tab.loadInput));
     const earlierPasted = pasted;
     recordId = id;
-    pasted = textArea && inputs.find(input => input && input.id === record.pastedId);
+    pasted = inputs.find(input => textArea && input && input.id === record.pastedId);
     chosen = inputs.filter(input => input && input !== pasted);
     if (pasted !== earlierPasted) textArea.value = pasted ? new TextDecoder().decode(pasted.files[0].content) : "";
     drawList();
@@ -132,8 +132,7 @@ async function showOtherReport(hash, sharedChart) {
 
 /** Show the report that belongs to the current entry of the browser's history, if any. */
 export async function restoreReport() {
-    const entryId = tab.getEntryId("report");
-    const id = entryId ?? (textArea && tab.getLatestId("report")) ?? undefined;
+    const id = tab.getEntryId("report") ?? (textArea ? tab.getLatestId("report") : undefined);
     const goneNames = await loadInputs(id);
     if (id) history.replaceState({ report: id }, "");
     const { hash } = location;

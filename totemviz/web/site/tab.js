@@ -8,6 +8,7 @@
 // has only the ID of a record, and a record has only the { id, name } of an input.
 const PREFIX = "totemviz-tab-";
 const INPUT_PREFIX = "input-";
+const MAX_STORED_CHARS = 5e6; // Browsers allow about this much, so a longer value mustn't displace the others.
 const MAX_INPUT_BYTES = 200e6; // Larger inputs won't fit even if they compress well.
 
 const unstored = new Map(); // The values that the storage has refused, which last until the page is left.
@@ -37,6 +38,7 @@ function store(key, value) {
 /** Store a value as `store` does, but if necessary, remove the stored inputs whose IDs aren't in `neededIds`. */
 function storeWithRoom(key, value, neededIds) {
     if (store(key, value)) return true;
+    if (JSON.stringify(value ?? null).length > MAX_STORED_CHARS) return false;
     const storedIds = read("inputs") ?? [];
     for (const id of storedIds) if (!neededIds.includes(id)) store(INPUT_PREFIX + id, undefined);
     return store(key, value);
