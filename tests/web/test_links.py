@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -62,9 +63,14 @@ def wait_for_screen(user: BrowserUser, text: str) -> None:
 def move(user: BrowserUser, *keys: str) -> None:
     """Press each key, and wait until it has led to another step."""
     for key in keys:
-        old_headline, _ = read_position(user)
+        before = read_position(user)
         user.press(key)
-        wait_until(lambda old=old_headline: read_position(user)[0] not in (old, ""), f"{key} had no effect")
+        wait_until(partial(has_left, user, *before), f"{key} had no effect")
+
+
+def has_left(user: BrowserUser, old_headline: str, old_position: object) -> bool:
+    headline, position = read_position(user)
+    return headline not in (old_headline, "") and position != old_position
 
 
 def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_path: Path) -> None:
@@ -77,9 +83,9 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
         wait_for_screen(user, text)
 
     def expect_place(address: str, headline: str, position: object) -> None:
-        def is_there() -> bool:  # A headline can begin with the time that has passed since the previous step.
+        def is_there() -> bool:  # A notice after the headline needn't return.
             new_headline, new_position = read_position(user)
-            return bool(new_headline) and headline.lower().endswith(new_headline.lower()) and new_position == position
+            return bool(new_headline) and new_headline.strip().lower() in headline.lower() and new_position == position
 
         wait_until(is_there, f"{address} didn't return to {headline}")
         assert page.url.endswith(address)
@@ -110,7 +116,9 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     check_reload("#lesson=lost-packet")
 
     open_link("#lesson=break-order", find_level("break-order").task)
-    move(user, "Enter", "Enter")
+    move(user, "Enter")
+    user.press("Enter")
+    wait_until(lambda: read_position(user)[1]["decisions"], "the pass wasn't kept")
     check_reload("#lesson=break-order")
 
     open_link("#recording=one-write", "each save a file")
@@ -122,7 +130,7 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     choose(user, "Watch a demo")
     choose(user, load_scenario(list_demo_paths()[0])[0].title)
     wait_for_address(user, "#run")
-    wait_for_screen(user, "‖")
+    wait_for_screen(user, "Space to run")
     move(user, "ArrowRight")
     check_reload("#run")
 
