@@ -60,6 +60,10 @@ def wait_for_screen(user: BrowserUser, text: str) -> None:
     user.wait_for_text(text)
 
 
+def wait_for_headline(user: BrowserUser, text: str) -> None:
+    user.page.wait_for_selector(f".running #headline:has-text('{text}')", state="attached")
+
+
 def move(user: BrowserUser, *keys: str) -> None:
     """Press each key, and wait until it has led to another step."""
     for key in keys:
@@ -107,7 +111,7 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     move(user, "x", "ArrowRight")
     user.press("Enter", "Enter")
     wait_for_address(user, "#run")
-    wait_for_screen(user, "to go back")
+    wait_for_headline(user, "to go back")
     move(user, "ArrowRight")
     check_reload("#run")
 
@@ -130,15 +134,18 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     choose(user, "Watch a demo")
     choose(user, load_scenario(list_demo_paths()[0])[0].title)
     wait_for_address(user, "#run")
-    wait_for_screen(user, "Space to run")
+    wait_for_headline(user, "Space to run")
     move(user, "ArrowRight")
     check_reload("#run")
 
     talk_link = SHARE_URL_FRAGMENT + encode_share_string(load_scenario(find_talk_path())[0])
     open_link(talk_link, "Chapter 1/")
+    wait_for_headline(user, "next slide")
     move(user, "PageDown")
+    wait_for_headline(user, "B queues")
     check_reload(talk_link)
     move(user, "m")
+    wait_for_headline(user, "C queues")
     visited.pop()
     check_reload("#run")
     user.wait_for_text("Detour")
@@ -154,7 +161,7 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     saved_run.write_text(dump_scenario(serialize_session(started())), encoding="utf-8")
     page.set_input_files("#files", saved_run)
     wait_for_address(user, "#run")
-    wait_for_screen(user, "receives the token")
+    wait_for_headline(user, "receives the token")
     move(user, "ArrowRight", "ArrowRight")
     visited.append(("#run", *read_position(user)))
     page.click(".site-links >> text=Manual")
