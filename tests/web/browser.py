@@ -48,7 +48,8 @@ READ_PANELS_JS = """lessonOnly => [...document.querySelectorAll(lessonOnly ? "#l
     .map(element => element.innerHTML).join()"""
 
 RUN_AXE_JS = """async () => {
-    const { violations } = await axe.run({ resultTypes: ["violations"] });
+    const context = { exclude: ".xterm-rows" }; // With WebGL, the terminal is a canvas instead.
+    const { violations } = await axe.run(context, { resultTypes: ["violations"] });
     return violations
         .filter(({ impact }) => impact === "serious" || impact === "critical")
         .flatMap(({ id, nodes }) => nodes.map(({ target, failureSummary }) => `${id}: ${target}: ${failureSummary}`));

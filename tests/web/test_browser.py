@@ -374,7 +374,9 @@ def check_experiments_on_a_phone(user: BrowserUser) -> None:
     user.wait_for_text("receives the token")
     choose("pve1", "Send a message")
     choose("pve3", "Send a message")
-    wait_until(lambda: user.visible_text.count("■ 1") == 2, "two nodes should have a message in their queues")
+    wait_until(
+        lambda: page.evaluate(READ_TERMINAL_JS).count("■ 1") == 2, "two nodes should have a message in their queues"
+    )
     user.step_until("multicasts")
     choose("hello", "Drop it")
     user.step_until("is missing message")
@@ -482,7 +484,7 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     user.press("w")
     page.wait_for_url("**/#run")
     user.wait_for_text("to see what happens")
-    page.click("text=Resume a session")
+    page.click("#resume-link")
     user.wait_for_text("enter resume")
     page.click("#dialog [data-option]")
     user.wait_for_text("you: write", "You: write")

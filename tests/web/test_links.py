@@ -193,14 +193,14 @@ def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserU
     page.goto("#run")
     user.wait_for_text("receives the token")
     assert "pve5" not in user.visible_text
-    page.click("text=Resume a session")
+    page.click("#resume-link")
     user.wait_for_text("enter resume")
     assert page.locator("#terminal:focus-within").count(), "Enter would follow the link again"
     user.press("Escape")
     page.click("#menu >> text=Step through the token")
     wait_for_address(user, "#run")
     user.wait_for_text("receives the token")  # The address can change while the terminal still shows the old dialog.
-    page.click("text=Resume a session")  # The link also works a second time.
+    page.click("#resume-link")  # The link also works a second time.
     user.wait_for_text("enter resume")
     user.press("Enter")
     user.wait_for_text("pve5")
