@@ -67,7 +67,8 @@ class Tab:
         await self.settle()
 
     async def read_screen(self) -> str:
-        """Return the text without the notices, which needn't return."""
+        """Return the text without the notices and the time since the previous step, which needn't return."""
+        self.workspace.session.trips._finished.clear()
         self.app.clear_notifications()
         await self.call(self.workspace.show_notice, "")
         return self.user.text
