@@ -283,7 +283,8 @@ def open_site(
     """Open the site in a browser, and check afterward that no request left the site.
 
     If `directory` doesn't exist, the site is built there first. `firefox` is the path of a Firefox executable to use
-    instead of Chromium. Animations and WebGL keep the browser busy, so they are off unless a test is about them.
+    instead of Chromium. Animations and WebGL keep the browser busy, so they are off by default. Without WebGL, the
+    terminal's cells are slightly wider, so a test of the layout needs it.
     """
     from playwright.sync_api import sync_playwright
 

@@ -75,7 +75,7 @@ def test_lesson_can_be_finished_with_animations(site: Path) -> None:
 
 def test_site_works_in_chromium(site: Path, tmp_path: Path) -> None:
     shutil.copytree(site, tmp_path / "site")  # The last check changes the files.
-    with open_site(tmp_path / "site") as user:
+    with open_site(tmp_path / "site", has_webgl=True) as user:
         check_home_page_leads_to_the_sandbox(user)
         check_experiments_on_a_phone(user)
         check_form_on_a_phone(user)
@@ -213,7 +213,7 @@ def test_recording_on_the_home_page_is_hidden_only_while_the_simulator_loads(sit
 
 
 def test_site_fits_a_small_phone(site: Path) -> None:
-    with open_site(site, (390, 664)) as user:
+    with open_site(site, (390, 664), has_webgl=True) as user:
         user.page.goto(".")
         user.page.tap("text=Open the simulator")
         user.wait_for_text("receives the token")
