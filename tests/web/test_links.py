@@ -139,7 +139,7 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     check_reload("#run")
 
     talk_link = SHARE_URL_FRAGMENT + encode_share_string(load_scenario(find_talk_path())[0])
-    open_link(talk_link, "Chapter 1/")
+    open_link(talk_link, "next slide")
     wait_for_headline(user, "next slide")
     move(user, "PageDown")
     wait_for_headline(user, "B queues")
