@@ -90,7 +90,6 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path) -> None:
         check_sharing_and_resuming(user)
         check_keyboard_can_leave_the_terminal(user)
         check_example_recording(user)
-        check_saved_files_are_downloaded(user)
         check_captures_and_downloads(user, tmp_path)
         check_log_analyzer(user, tmp_path)
         check_updates_and_offline_use(user, tmp_path / "site")
@@ -172,6 +171,22 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         page.wait_for_selector("#report .table")
         assert page.evaluate("[...document.querySelectorAll('.table')].some(t => t.scrollWidth > t.clientWidth)")
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "only the tables scroll"
+
+
+def test_saved_file_is_downloaded_under_its_name_from_any_directory(site: Path) -> None:
+    with open_site(site, (1280, 800), uses_keyboard=True) as user:
+        user.page.goto("#run")
+        user.page.wait_for_selector(".running #terminal:focus-within")
+        user.wait_for_text("receives the token")
+        for name in ("my timeline", "~/home.svg", "/tmp/elsewhere.svg", "my timeline"):
+            user.run_command("export the timeline")
+            user.wait_for_text("File name")
+            user.press("Control+e", "Control+u", *name)
+            with user.page.expect_download() as download:
+                user.press("Enter")
+            assert download.value.suggested_filename == Path(name).name
+            assert "<svg" in download.value.path().read_text(encoding="utf-8")
+            user.wait_for_text(f"Saved the image as {name}.")
 
 
 def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
@@ -518,18 +533,6 @@ def check_example_recording(user: BrowserUser) -> None:
     assert downloads == {"recording-one-write.bundle"}
     user.press("4")
     user.wait_for_text("Packet  Source")
-
-
-def check_saved_files_are_downloaded(user: BrowserUser) -> None:
-    for name in ("my timeline", "~/home.svg", "/tmp/elsewhere.svg", "my timeline"):
-        user.run_command("export the timeline")
-        user.wait_for_text("File name")
-        user.press("Control+e", "Control+u", *name)
-        with user.page.expect_download() as download:
-            user.press("Enter")
-        assert download.value.suggested_filename == Path(name).name
-        assert "<svg" in download.value.path().read_text(encoding="utf-8")
-        user.wait_for_text(f"Saved the image as {name}.")
 
 
 def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
