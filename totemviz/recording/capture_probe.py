@@ -1,9 +1,9 @@
 """A look at the start of each capture, which refuses a useless capture before it is read in full."""
 
-from totemviz.recording.capture_problems import explain_missing_messages
+from totemviz.recording.capture_problems import make_missing_messages_error
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.recording.packets.pcap import Capture, CaptureError
+from totemviz.recording.packets.pcap import Capture
 
 MAX_LEADING_FRAMES = 500_000
 """How many frames of any kind can precede the first corosync packet in a file."""
@@ -28,4 +28,4 @@ def probe_capture(capture: Capture, keys: Keyring | None, *, is_only_capture: bo
             probe.is_abandoned = True
             break
     if probe.is_abandoned or is_only_capture:
-        raise CaptureError(explain_missing_messages([probe], traffic, has_keys=keys is not None))
+        raise make_missing_messages_error([probe], traffic, has_keys=keys is not None)

@@ -44,10 +44,10 @@ def make_missing_messages_error(
     ports = [traffic.ports[number] for number in LINK_PORTS if number in traffic.ports]
     lacks_key = _find_reason(ports, has_keys=has_keys) is _ENCRYPTED_ERROR
     error_type = MissingKeyError if lacks_key else CaptureError
-    return error_type(explain_missing_messages(captures, traffic, has_keys=has_keys))
+    return error_type(_explain_missing_messages(captures, traffic, has_keys=has_keys))
 
 
-def explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
+def _explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
     """Return one line with the files, the likely reason that they have no totemsrp message, and the fix."""
     file, message, _ = _find_problem(captures, traffic, has_keys=has_keys)
     if all(capture.is_abandoned for capture in captures):

@@ -30,6 +30,7 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.storage.serialize import prepare_session
 from totemviz.session.talk import Talk
+from totemviz.session.variants import switch_variant_job
 from totemviz.sim.scenario import resolve_scenario
 from totemviz.web.bookmarks.schema import DialMark, LessonMark, LevelMark, RecordingMark, SimulationMark, StallMark
 
@@ -141,7 +142,7 @@ def replay_lesson_job(mark: LessonMark, paths: Sequence[str], progress: Progress
         run.start_free_play()
     session = run.session
     if mark.free_play is not None and isinstance(session, Simulation) and mark.free_play != session.to_scenario():
-        yield from session.switch_variant_job("free play", mark.free_play, mark.position.moment.time_ns)
+        yield from switch_variant_job(session, "free play", mark.free_play, mark.position.moment.time_ns)
     return run
 
 
