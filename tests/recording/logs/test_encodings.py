@@ -10,6 +10,7 @@ from tests.recording.logs.pasted_reports import PASTED
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import InputSource
 from totemviz.filetypes.small_text import read_small_text
+from totemviz.recording.logs.line_reader import clean_line
 
 LOG = (PASTED / "full.log").read_text(encoding="utf-8")
 LINE = make_log({0: EXPIRY})
@@ -82,3 +83,8 @@ def test_terminal_that_breaks_after_an_equals_sign_is_no_mail():
     start = "Dec 25 19:59:00 pve1 kernel: Buffer I/O has failed on a device, error="
     lines = pasting.wrap_like_a_terminal([*LOG.splitlines(), f"{start}5"], len(start))
     assert open_logs("\n".join(lines)).logs.has_times
+
+
+def test_a_log_line_keeps_its_joiners():
+    text = "pvedaemon[1]: می\u200cخواهم 👩\u200d💻"
+    assert clean_line(f"\u200b{text}\u202e") == text

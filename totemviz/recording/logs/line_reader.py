@@ -34,7 +34,7 @@ _MAX_BINARY_FIELD_BYTES = 1 << 30
 
 _CONTROL_SEQUENCES = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|.)?"
-    r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
+    r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff]"
 )
 """Terminal escape sequences, control characters, and invisible Unicode characters."""
 _QUOTE_MARKERS = " \t>|│*•`…"
