@@ -4,7 +4,7 @@ scratch=$(mktemp -d)
 clean_up() {
     rm -r "$scratch"
     [ -z "${created_policy:-}" ] || rm "$created_policy"
-    [ -z "${background_pid:-}" ] || kill "$background_pid" 2>/dev/null || true
+    [ -z "${background_pid:-}" ] || kill -- "-$background_pid" 2>/dev/null || true
 }
 trap clean_up EXIT
 
