@@ -118,3 +118,15 @@ async def test_run_can_be_skipped_and_the_answer_stays_beside_the_explanation(ch
 async def test_long_title_leaves_room_for_the_counter(size: tuple[int, int]) -> None:
     async with drive(open_lesson(), size) as user:
         assert "step 1 of 3" in user.text
+
+
+@pytest.mark.slow
+async def test_escape_leaves_a_reread_page_that_was_restored_instead_of_opened() -> None:
+    async with drive(open_lesson(), (80, 24)) as user:
+        await play_until(user, 0, Phase.EXPLAIN)
+        pages = user.workspace.lesson.pages
+        pages.show(pages.list_earlier()[0])
+        user.simulator.handle_change()
+        await user.press("escape")
+        assert pages.shown is None
+        assert user.simulator.is_active

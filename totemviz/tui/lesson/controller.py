@@ -364,9 +364,14 @@ class LessonController:
         workspace.playback.pause()
         workspace.save_progress()
         self.run.pages.show(page)
-        if page is not None:
-            workspace.open_things.push(_RereadPage(self))
+        self.track_reread_page()
         self._show_jump()
+
+    def track_reread_page(self) -> None:
+        """Let Escape close any earlier page that is shown, including one that the website has restored."""
+        page = _RereadPage(self)
+        if page.is_open and self.workspace.open_things.find(_RereadPage) is None:
+            self.workspace.open_things.push(page)
 
     def _close_challenge(self, run: LessonRun) -> None:
         """Offer the repairs if one of them helps against the outage, and otherwise replay the outage."""
