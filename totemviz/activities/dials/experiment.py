@@ -42,7 +42,7 @@ class DialExperiment:
         self._plan_limit_runs()
 
     def _create_chains(self, position: Position) -> list[Chain]:
-        # The second run is the one that tests a disk fault with a nearly full write-ahead log.
+        # The second repetition is the one that tests a disk fault with a nearly full write-ahead log.
         run_count = max(self.run_count, 2) if list_fills(position.scenario.interventions) else self.run_count
         return [Chain(self.dial, position, model, run_count, self._cache) for model in self.dial.chains]
 
