@@ -27,7 +27,7 @@ def test_figure_is_current_and_its_links_open_its_steps(name: str, exhaustive: b
     steps = record_steps(name)
     files = render_figure_files(name, steps)
     stale = [path.name for path, text in files.items() if path.read_text(encoding="utf-8") != text]
-    assert stale == [], f"run: python -m tests.manual.pictures {name}"
+    assert stale == [], "run: poe update-pictures"
     links = list(zip(steps, list_share_strings(IMAGES / f"{name}.svg"), strict=True))
     for step, link in links if exhaustive else [links[1]]:
         session = restore_session(*load_scenario_from_share_string(link))

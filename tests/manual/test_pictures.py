@@ -44,4 +44,4 @@ def test_images_are_small() -> None:
 )
 def test_picture_is_current(name: str, suffix: str) -> None:
     is_current = (IMAGES / f"{name}{suffix}").read_text(encoding="utf-8") == render_file(name, suffix)
-    assert is_current, f"run: python -m tests.manual.pictures {name}"
+    assert is_current, "run: poe update-pictures"

@@ -140,18 +140,15 @@ def test_three_files_become_one_timeline() -> None:
     assert set(hops.values()) == {1}
 
 
+SAMPLED_SKEWS = {(1, (37, 37)), (2, (0.005, 0.005)), (2, (0, -18.5))}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("wrong", "ahead_s"),
     [
-        pytest.param(wrong, ahead_s, marks=() if wrong == sampled_node else pytest.mark.nightly)
-        for ahead_s, sampled_node in {
-            (37, 37): 1,
-            (-0.8, -0.8): 0,
-            (0.005, 0.005): 2,
-            (-37, 0): 0,
-            (0, -18.5): 2,
-        }.items()
+        pytest.param(wrong, ahead_s, marks=() if (wrong, ahead_s) in SAMPLED_SKEWS else pytest.mark.nightly)
+        for ahead_s in [(37, 37), (-0.8, -0.8), (0.005, 0.005), (-37, 0), (0, -18.5)]
         for wrong in (1, 2)
     ],
     ids=str,

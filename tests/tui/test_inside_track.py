@@ -157,9 +157,7 @@ async def test_minority_wins_only_by_saving_more_often_and_both_changes_are_draw
 
 
 @pytest.mark.slow
-async def test_checkpoint_lesson_counts_the_writes_without_revealing_their_number_and_ends_with_the_disks_behind() -> (
-    None
-):
+async def test_checkpoint_lesson_counts_the_writes_secretly_and_ends_with_the_disks_behind() -> None:
     async with drive(open_lesson("checkpoint"), (80, 24)) as user:
         run = user.workspace.lesson
         save_count = run.step.solution[0].count

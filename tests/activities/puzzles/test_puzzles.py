@@ -21,7 +21,7 @@ from tests.activities.puzzles.solutions import (
 )
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from tests.tiers import IS_NIGHTLY
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from totemviz.activities.catalog import find_level
 from totemviz.activities.progress import ProgressStore
 from totemviz.activities.puzzles import attack as attack_module
@@ -95,8 +95,8 @@ def test_the_guarantees_on_the_screen_agree_with_the_verdict(name: str) -> None:
         assert damage in broken if damage and review.attack.is_won else not broken
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("name", LEVELS)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", mark_all_but(["break-order"], LEVELS, pytest.mark.nightly))
 def test_exhaustive_search_finds_no_problem(name: str) -> None:
     assert check_level(LEVELS[name]).problems == []
 
