@@ -24,7 +24,11 @@ from totemviz.views.drawing.palette import Tone
 _MIN_WIDTHS = {WIDE_WIDTH: 116, 36: 72}
 """The width that the Cluster view needs for each width of an inspector beside the picture."""
 _TOKEN_HEIGHT = 14
-_MESSAGE_HEIGHT = 4
+_BRIEF_TOKEN_HEIGHT = 9
+"""The title, the stages, and the fields other than the counters."""
+_MIN_STAGE_HEIGHT = 2
+"""A stage that sends a message, and the field that it changes."""
+_MESSAGE_HEIGHT = 5
 _PICTURE_MARGIN = 2
 
 
@@ -60,9 +64,10 @@ class Inspector:
         """Draw the title, the fields, and the phases of any membership change, and return the canvas."""
         sheet = self._sheet
         nodeid, visit, packet = self._subject
-        fits_both = sheet.free_rows >= _TOKEN_HEIGHT + _MESSAGE_HEIGHT
-        if visit is not None and (packet is None or fits_both):  # Keep the token in the same place between steps.
-            self._draw_visit(visit, has_notes=packet is None)
+        fits_both = sheet.free_rows >= _BRIEF_TOKEN_HEIGHT + _MESSAGE_HEIGHT
+        # The token comes first, so that it stays in the same place between steps.
+        if visit is not None and (packet is None or fits_both or self._is_in_progress(visit)):
+            self._draw_visit(visit, precedes_message=packet is not None)
         if packet is not None:
             self._draw_packet(packet)
         elif visit is None:
@@ -80,7 +85,13 @@ class Inspector:
         if is_first:
             sheet.skip_row()
 
-    def _draw_visit(self, visit: TokenVisit, *, has_notes: bool) -> None:
+    def _is_in_progress(self, visit: TokenVisit) -> bool:
+        token = self._ring.token
+        return token is not None and token.motion is TokenMotion.VISITING and token.node == visit.node
+
+    def _draw_visit(self, visit: TokenVisit, *, precedes_message: bool) -> None:
+        """Draw the token, followed by its notes, or else by enough free rows for a message."""
+        sheet = self._sheet
         token = self._ring.token
         ring_id = visit.received.ring_id
         if token is None:
@@ -90,11 +101,12 @@ class Inspector:
         else:
             title = label_token_title(self._state, token)
             self._add_heading(title.longest, title.tone, ring_id)
-        is_in_progress = token is not None and token.motion is TokenMotion.VISITING and token.node == visit.node
         fields = token_visit.read_visit(self._state, self._scene.timeline, visit)
-        token_visit.draw_visit(self._sheet, self._state, visit, fields, lit=visit.stage if is_in_progress else 0)
-        if has_notes:
-            token_visit.draw_notes(self._sheet, self._state, visit, fields)
+        lit = visit.stage if self._is_in_progress(visit) else 0
+        max_rows = max(_MIN_STAGE_HEIGHT, sheet.free_rows - (_MESSAGE_HEIGHT if precedes_message else 0))
+        token_visit.draw_visit(sheet, self._state, visit, fields, lit=lit, max_rows=max_rows)
+        if not precedes_message:
+            token_visit.draw_notes(sheet, self._state, visit, fields)
 
     def _draw_packet(self, packet: Packet) -> None:
         sent = packet.body

@@ -31,6 +31,8 @@ FIELDS_BY_STAGE = (), ("rtr",), ("seq",), ("aru", "aru_addr", "fcc", "backlog", 
 _COUNTERS = "fcc", "backlog", "token_seq"
 """The fields that change so often that they get no chip."""
 
+_COLUMN_HEADINGS = "column headings"
+
 _ARRIVED_END = 21
 _MAX_ARRIVED_WIDTH = 11
 _RESULT_X = 21
@@ -122,18 +124,34 @@ def _compare(new: int, old: int) -> str:
     return f"{new - old} more" if new > old else f"{old - new} fewer"
 
 
-def draw_visit(sheet: Sheet, state: ClusterState, visit: TokenVisit, fields: dict[str, TokenField], lit: int) -> None:
-    """Draw the four stages with their results and fields. `lit` is the number of the stage to highlight, or 0."""
+def _rank_rows(fields: dict[str, TokenField], lit: int) -> list[int | str]:
+    """Return the stages' numbers, the fields' names, and `_COLUMN_HEADINGS`, beginning with the most important row."""
+    current: list[int | str] = [lit, *(name for name in FIELDS_BY_STAGE[lit - 1] if name in fields)] if lit else []
+    stages = range(1, len(FIELDS_BY_STAGE) + 1)
+    main_fields = [name for name in fields if name not in _COUNTERS]
+    return list(dict.fromkeys([*current, *stages, *main_fields, _COLUMN_HEADINGS, *_COUNTERS]))
+
+
+def draw_visit(
+    sheet: Sheet, state: ClusterState, visit: TokenVisit, fields: dict[str, TokenField], *, lit: int, max_rows: int
+) -> None:
+    """Draw the four stages with their results and fields. `lit` is the number of the stage to highlight, or 0.
+
+    If they need more than `max_rows`, the less important rows are left out.
+    """
     canvas = sheet.canvas
+    shown = _rank_rows(fields, lit)[:max_rows]
     for number, (stage_names, results) in enumerate(zip(FIELDS_BY_STAGE, _label_results(state, visit), strict=True), 1):
-        names = [name for name in stage_names if name in fields]
+        if number not in shown:
+            continue
+        names = [name for name in stage_names if name in fields and name in shown]
         row_count = 1 + len(names) * (2 if sheet.is_roomy else 1)
         if number == lit:
             canvas.shade(0, sheet.y, sheet.width, row_count, Blend(Tone.PAGE, Tone.TOKEN, TINT))
         _draw_stage(sheet, number, results, is_lit=number == lit)
         for name in names:
             _draw_field(sheet, name, fields[name], is_lit=number == lit)
-        if not stage_names:
+        if not stage_names and _COLUMN_HEADINGS in shown:
             _draw_column_headings(sheet, state, visit)
 
 
