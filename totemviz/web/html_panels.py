@@ -4,7 +4,7 @@ Each action becomes a button with a `data-key` attribute (the Textual name of a 
 of a command), a `data-option` attribute (an index into the list that `data-list` identifies), or a `data-node`
 attribute (a node in the fault menu).
 
-A glossary term becomes a button with a `data-definition` attribute, which works without Python.
+Two kinds of button work without Python: a glossary term (`data-definition`), and Copy (`data-copy`, a field's ID).
 
 In addition to the simulator, three screens can show a lesson: the dial screen, the stall screen, and the puzzle screen.
 """
@@ -37,14 +37,16 @@ from totemviz.tui.start_screen import StartScreen
 from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
-from totemviz.tui.widgets.footer import KeyFooter
+from totemviz.tui.widgets.footer import PAIR_SYMBOLS, KeyFooter
+from totemviz.tui.widgets.link_dialog import LinkField
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
     from totemviz.tui.simulator.screen import SimulatorScreen
 
 
-COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", "back", "lesson.next", "page.down")
+COMMANDS_ON_TOOLBAR = ("step.back", "step.next", "play", "write", "fault", "back")
+COMMANDS_SHOWN_ELSEWHERE = (*COMMANDS_ON_TOOLBAR, "lesson.next", "page.down")
 """The commands that need no button below the lesson, because the toolbar or the lesson text has one."""
 
 FINISHED_HTML = '<p class="finished">✓ You have already finished this lesson.</p>'
@@ -63,6 +65,8 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         - `dialog`: The HTML of the open dialog.
         - `controls`: The keys and commands to show in the toolbar. If the list is empty, the toolbar shows them all.
         - `buttonLabels`: The labels of the buttons whose meaning depends on the screen, by key.
+        - `screenButtons`: The HTML of the toolbar's buttons that only the current screen has.
+        - `talk`: The user's place in relation to a talk. See `_find_talk_state`.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
@@ -86,6 +90,8 @@ def _render_screen(app: TotemvizApp) -> dict[str, Any]:
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
         "controls": [],
+        "screenButtons": "",
+        "talk": "",
         "buttonLabels": {"left": "◀ Back", "right": "Step ▶", "x": "Inject fault"},
     }
     if host := _find_screen(reversed(app.screen_stack), LessonHostScreen):
@@ -118,6 +124,8 @@ def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
     if host.lesson_run is not None and host.lesson_text is not None:
         state["lessonInfo"] = {"name": host.lesson_run.lesson.name, "summary": host.lesson_run.lesson.summary}
         state["lesson"] = _render_lesson_text(host.lesson_text, host.keymap, _render_footer(host.footer, host.keymap))
+    else:
+        state["screenButtons"] = _render_screen_buttons(host.footer, host.keymap)
     if isinstance(host, StallScreen):
         return state | {
             "headline": describe_run(host.run),
@@ -132,7 +140,7 @@ def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
     return state | {
         "headline": "" if is_racing else describe_position(host.experiment),
         "controls": controls,
-        "buttonLabels": {"left": "◀ Previous", "right": "Next ▶", "x": START_BUTTON},
+        "buttonLabels": {"left": "◀ Previous", "right": "Next ▶", "x": START_BUTTON if is_racing else "Add a disk"},
     }
 
 
@@ -143,7 +151,31 @@ def _render_simulator(app: TotemvizApp) -> dict[str, Any]:
         "headline": "" if app.workspace.playback.is_moving else app.simulator.narration.text,
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
         "lesson": _render_lesson(app.simulator) if is_lesson_visible else "",
+        "talk": _find_talk_state(app.simulator),
     }
+
+
+def _find_talk_state(simulator: SimulatorScreen) -> str:
+    """Return "slide" or "detour" while the user follows a talk, "ready" if one can be begun or resumed, or else ""."""
+    if not simulator.has_talk:
+        return "ready" if simulator.resumable_talk else ""
+    presenter = simulator.presenter
+    if presenter.place is None:
+        return "ready" if presenter.takes_page_keys else ""
+    return "slide" if presenter.shown_place else "detour"
+
+
+def _render_screen_buttons(footer: KeyFooter, keymap: Keymap) -> str:
+    """Return a button for each footer command of a dial or the stall that the toolbar lacks."""
+    html = ""
+    for hint in footer.hints:
+        if hint.command_id in COMMANDS_ON_TOOLBAR:
+            continue
+        caption = footer.get_caption(hint)
+        for command_id in hint.command_ids:
+            label = f"{PAIR_SYMBOLS[command_id]} {caption}" if len(hint.command_ids) > 1 else caption
+            html += _render_command(keymap, command_id, label)
+    return html
 
 
 def _list_controls(puzzle: PuzzleScreen, keymap: Keymap) -> list[str]:
@@ -241,6 +273,9 @@ def _render_widget(widget: Widget) -> Iterator[str]:
     elif isinstance(widget, Input):
         attributes = f'value="{escape(widget.value)}" placeholder="{escape(widget.placeholder)}"'
         yield f'<input id="field-{widget.id or ""}" {attributes} autocapitalize="off" spellcheck="false">'
+    elif isinstance(widget, LinkField):
+        yield f'<textarea id="link" aria-label="Link" rows="4" readonly>{escape(widget.link)}</textarea>'
+        yield _render_button("copy", "link", "Copy")
     elif isinstance(widget, ChoiceField):
         yield _render_choice_field(widget)
     elif isinstance(widget, OptionList):

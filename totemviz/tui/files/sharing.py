@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import textwrap
 from collections.abc import Callable
 from functools import partial
 from itertools import chain, count
@@ -20,7 +21,15 @@ from totemviz.session.storage.share_strings import (
 )
 from totemviz.sim.scenario import Scenario, ScenarioError
 from totemviz.sim.scenario_files import dump_scenario
-from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
+from totemviz.tui.widgets.dialogs import (
+    MenuChoice,
+    MenuDialog,
+    MenuItem,
+    PromptDialog,
+    PromptField,
+    ReflowingTextDialog,
+)
+from totemviz.tui.widgets.link_dialog import LinkDialog
 from totemviz.tui.workspace.state import Workspace
 
 # A longer share string doesn't fit a small terminal, so only a preview of it is shown.
@@ -28,6 +37,8 @@ MAX_SHOWN_CHARS = 500
 MAX_PREVIEW_CHARS = 60
 MAX_LINK_CHARS = 1_000_000
 """Browsers refuse addresses of more than 1 to 2 MiB."""
+
+_SHARE_HEADING = "Save or share this run"
 
 
 class SaveAndShareController:
@@ -102,48 +113,72 @@ class SaveAndShareController:
         workspace.refresh()
         scenario = serialize_session(session)
         if private := describe_private_data(scenario):
-            warning = f"This run contains {private}, which anyone who receives it can read. Type yes to continue."
-            prompt = PromptDialog("Share your own files?", [PromptField(warning)], _require_yes, "continue")
-            workspace.show_dialog(prompt, lambda _: self._share(scenario))
+            self._confirm_sharing(private, partial(self._share, scenario))
         else:
             self._share(scenario)
 
-    def _share(self, scenario: Scenario) -> None:
-        try:
-            label = self._copy_share_string(scenario)
-        except ScenarioError as error:
-            self.workspace.show_dialog(TextDialog("Save or share this run", [str(error)]))
-            return
-        label = f"{SHARED_CONTENT_NOTE}\n\n{label}"
-        field = PromptField(label, _format_file_name(self.workspace.simulation) or self._suggest_new_name())
-        prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
-        self.workspace.show_dialog(prompt, self._report_saved)
+    def _confirm_sharing(self, private: str, share: Callable[[], None]) -> None:
+        heading = "Share your own files?"
+        warning = f"This run contains {private}, which anyone who receives it can read."
+        dialog: ReflowingTextDialog | PromptDialog[bool]
+        if self.workspace.keymap.is_touch_screen:  # No stray Enter can confirm it there.
+            dialog = ReflowingTextDialog(heading, partial(textwrap.wrap, warning), "share them")
+        else:
+            dialog = PromptDialog(heading, [PromptField(f"{warning} Type yes to continue.")], _require_yes, "continue")
+        self.workspace.show_dialog(dialog, lambda _: share())
 
-    def _copy_share_string(self, scenario: Scenario) -> str:
-        """Copy the share string or link if it is short enough to be opened, and return the text of the prompt."""
+    def _share(self, scenario: Scenario) -> None:
+        workspace = self.workspace
+        try:
+            text = self._encode(scenario)
+        except ScenarioError as error:
+            workspace.show_dialog(ReflowingTextDialog(_SHARE_HEADING, partial(textwrap.wrap, str(error))))
+            return
+        if not text:
+            advice = (
+                "This run is too large to share as text. To save it as a file that you can share, enter a file name:"
+            )
+            self._offer_saving(scenario, advice)
+            return
+        workspace.screen.app.copy_to_clipboard(text)
+        if workspace.settings.page:
+            has_talk = bool(scenario.saved_session.talk.chapters)
+            instructions = f"This link opens {'the talk' if has_talk else 'the run as you see it now'}:"
+        else:
+            instructions = explain_opening(text)
+        if workspace.keymap.is_touch_screen:
+            dialog = LinkDialog(_SHARE_HEADING, f"{SHARED_CONTENT_NOTE}\n\n{instructions}", text, "save as a file")
+            workspace.show_dialog(dialog, lambda _: self._offer_saving(scenario, "File name:"))
+        else:
+            self._offer_saving(scenario, f"{instructions}\n\n{self._quote(text)}")
+
+    def _encode(self, scenario: Scenario) -> str:
+        """Return the link, or the share string if there is no website, or "" if it is too long to be opened."""
         web_url = self.workspace.settings.page
         max_chars = MAX_LINK_CHARS if web_url else MAX_ARGUMENT_CHARS
         # Encoding a large config.db takes seconds, and doesn't make it shorter.
         text = encode_share_string(scenario) if len(scenario.start.database_compressed) <= max_chars else ""
         if not 0 < len(text) <= max_chars:
-            return "This run is too large to share as text. To save it as a file that you can share, enter a file name:"
-        instructions = explain_opening(text)
-        if web_url:
-            text = f"{web_url}{SHARE_URL_FRAGMENT}{text}"
-            has_talk = bool(scenario.saved_session.talk.chapters)
-            instructions = f"This link opens {'the talk' if has_talk else 'the run as you see it now'}:"
-        self.workspace.screen.app.copy_to_clipboard(text)
+            return ""
+        return f"{web_url}{SHARE_URL_FRAGMENT}{text}" if web_url else text
+
+    def _quote(self, text: str) -> str:
+        """Return as much of a copied string or link as a terminal can show, followed by the request for a file name."""
+        clipboard = self.workspace.keymap.describe_clipboard()
         if len(text) <= MAX_SHOWN_CHARS:
-            return (
-                f"{instructions}\n\n{text}\n\n"
-                "It has been copied to the clipboard, if your terminal allows that. To save the run, enter a file name:"
-            )
-        fallback = "share the file" if web_url else "print the string with `totemviz export FILE --share`"
+            return f"{text}\n\nIt has been copied to {clipboard}. To save the run, enter a file name:"
+        is_link = bool(self.workspace.settings.page)
+        fallback = "share the file" if is_link else "print the string with `totemviz export FILE --share`"
         return (
-            f"{instructions}\n\n{text[:MAX_PREVIEW_CHARS]}…\n\nIt has {len(text)} characters. "
-            f"All of them have been copied to the clipboard, if your terminal allows that. Otherwise, save the run "
-            f"to a file, and {fallback}. File name:"
+            f"{text[:MAX_PREVIEW_CHARS]}…\n\nIt has {len(text)} characters. All of them have been copied to "
+            f"{clipboard}. Otherwise, save the run to a file, and {fallback}. File name:"
         )
+
+    def _offer_saving(self, scenario: Scenario, label: str) -> None:
+        name = _format_file_name(self.workspace.simulation) or self._suggest_new_name()
+        field = PromptField(f"{SHARED_CONTENT_NOTE}\n\n{label}", name)
+        prompt = PromptDialog(_SHARE_HEADING, [field], partial(self._save, scenario), "save")
+        self.workspace.show_dialog(prompt, self._report_saved)
 
     def _save(self, scenario: Scenario, name: str) -> str:
         """Save the scenario and return `name`. Only this session's own file can be overwritten.
@@ -169,6 +204,9 @@ class SaveAndShareController:
         return name
 
     def _report_saved(self, name: str) -> None:
+        if not self.workspace.keymap.has_shell:
+            self.workspace.show_notice(f"Downloaded {Path(name).name}. To open it later, choose Open file.")
+            return
         notice = f"Saved. To open the file, run `totemviz {shlex.quote(str(Path(name).expanduser()))}`."
         self.workspace.show_notice(notice)
         if notice not in self.workspace.exit_message:

@@ -24,6 +24,7 @@ from totemviz.views.drawing.text import truncate
 from totemviz.views.names import DETAILS_PAGES
 
 NOTE_LABEL = "Note that the audience sees on the first slide (optional)"
+UNDO_CAPTION = "undo"
 
 _HEADLINE_WIDTH = 60
 
@@ -149,7 +150,7 @@ class ChapterList(MenuDialog[object]):
 
     def __init__(self, items: Sequence[MenuItem[object]], initial: object, *, can_undo: bool) -> None:
         keys = {"enter": "go", "e": "edit", "minus": "up", "plus": "down", "d": "delete"}
-        super().__init__("Talk", items, keys | ({"u": "undo"} if can_undo else {}), initial)
+        super().__init__("Talk", items, keys | ({"u": UNDO_CAPTION} if can_undo else {}), initial)
 
 
 class TitleSlide(TextDialog):

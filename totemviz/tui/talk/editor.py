@@ -12,6 +12,7 @@ from totemviz.session.talks.chapter_drafts import Draft, list_drafts_job
 from totemviz.sim.scenario_limits import MAX_CHAPTERS
 from totemviz.tui.talk.dialogs import (
     NOTE_LABEL,
+    UNDO_CAPTION,
     ChapterList,
     KeepDialog,
     check_note,
@@ -149,7 +150,8 @@ class TalkEditor:
         can_undo = bool(restorable) and len(talk.chapters) < MAX_CHAPTERS
         if can_undo:
             _, deleted = restorable[-1]
-            items.append(MenuItem(None, escape_controls(f"Press u to restore “{deleted.title}”.")))
+            undo = self._workspace.keymap.choose_wording(keys="u", touch=UNDO_CAPTION)
+            items.append(MenuItem(None, escape_controls(f"Press {undo} to restore “{deleted.title}”.")))
         elif not talk.chapters:
             items.append(MenuItem(None, explain_talks(self._workspace.keymap)))
         place = self._presenter.place

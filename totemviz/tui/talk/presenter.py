@@ -87,6 +87,11 @@ class Presenter:
         views = {"cluster", *(chapter.look.view for chapter in self._session.talk.chapters)}
         return self.place is not None or self._stage.look.view in views
 
+    @property
+    def _page_command_ids(self) -> tuple[str, str]:
+        """The IDs of the commands that lead from a slide to the next one and to the previous one."""
+        return ("step.next", "step.back") if self._workspace.keymap.is_touch_screen else ("page.down", "page.up")
+
     def get_slide(self) -> Stepper | None:
         """Return a stepper whose session and step the screen must draw, or None if the screen isn't at a kept step."""
         if (place := self.shown_place) is None:
@@ -128,13 +133,20 @@ class Presenter:
             self.show(*place)
         elif session.resumed_from is None:
             self.show(session.talk.chapters[0])
-            forward, back = map(self._workspace.keymap.describe, ("page.down", "page.up"))
-            self._workspace.show_notice(
-                f"Press {forward} for the next slide, or {back} for the title.", is_optional=True
-            )
+            self._workspace.show_notice(self._explain_paging(), is_optional=True)
         elif places := self.list_places_at_cursor():
             in_view = (place for place in places if place.chapter.look.view == self._stage.look.view)
             self.show(*next(in_view, places[0]))
+
+    def _explain_paging(self) -> str:
+        forward, back = map(self._workspace.keymap.describe, self._page_command_ids)
+        return f"Press {forward} for the next slide, or {back} for the title."
+
+    def clear_outdated_notice(self) -> None:
+        """Remove the first slide's advice on turning the page, which is wrong on a detour."""
+        workspace = self._workspace
+        if self.place and not self.shown_place and workspace.notice == self._explain_paging():
+            workspace.notice = ""
 
     def list_places_at_cursor(self) -> list[Place]:
         """Return the kept steps that the cursor is at, whether or not the user is presenting."""
@@ -228,8 +240,9 @@ class Presenter:
         """Return the keys for the footer, given those that it would have without a talk."""
         save = (KeyHint("save", priority=RAISED_PRIORITY),) if self._session.has_unsaved_talk else ()
         if place := self.shown_place:
+            forward_id, _ = self._page_command_ids
             return (
-                KeyHint("page.down", "slide", TOP_PRIORITY),
+                KeyHint(forward_id, "slide", TOP_PRIORITY),
                 KeyHint("chapter.next", priority=RAISED_PRIORITY),
                 KeyHint("chapter.hide", "show" if place.is_hidden else "hide", HIGH_PRIORITY),
                 KeyHint("chapter.keep", "note"),

@@ -31,6 +31,19 @@ _PAIRS = (
     ("chapter.back", "chapter.next"),
 )
 """The commands that share one caption."""
+PAIR_SYMBOLS = {
+    "step.back": "◀",
+    "step.next": "▶",
+    "up": "↑",
+    "down": "↓",
+    "slower": "-",
+    "faster": "+",
+    "page.up": "▲",
+    "page.down": "▼",
+    "chapter.back": "«",
+    "chapter.next": "»",
+}
+"""What a user with a touch screen taps for each of the paired commands."""
 
 
 class KeyHint(NamedTuple):
@@ -93,12 +106,13 @@ class KeyFooter(Widget):
     def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[_Part]:
         """Yield the keys of a hint and its caption, which is followed by `gap` spaces."""
         caption = f" {self.get_caption(hint)}{' ' * gap}"
-        # On a touch screen, only paired commands need key symbols.
+        # On a touch screen, only paired commands need symbols.
         if self._keymap.is_touch_screen and len(hint.command_ids) == 1:
             yield _Part(Content.styled(caption, "bold $foreground"), hint.command_id)
             return
         for command_id in hint.command_ids:
-            label = self._keymap[command_id].key_label or f"{self._keymap['palette'].key_label} ▸"
+            key = self._keymap[command_id].key_label or f"{self._keymap['palette'].key_label} ▸"
+            label = PAIR_SYMBOLS[command_id] if self._keymap.is_touch_screen else key
             yield _Part(Content.styled(f" {label}", "bold $foreground"), command_id)
         yield _Part(Content(caption), hint.command_ids[-1])
 
