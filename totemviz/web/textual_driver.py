@@ -54,6 +54,8 @@ TOUCH_BUTTONS = {
     "step.back": "Back",
     "step.next": "Step",
     "play": "Play/pause",
+    "page.down": "Show talk",
+    "talk": "Chapters",
     "send": "Send message",
     "packets": "Packet",
     "inspect": "Inspect",
