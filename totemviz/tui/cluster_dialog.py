@@ -197,7 +197,8 @@ def choose_cluster(workspace: Workspace) -> None:
         assert workspace.autosaver is not None
         workspace.autosaver.keeps_unchanged = True
         fault, palette, resume = map(workspace.keymap.describe, ("fault", "palette", "resume"))
-        workspace.show_notice(f"Press {fault} and type a fault, such as “backup.” For dials, press {palette}.")
+        choice = workspace.keymap.choose_wording(keys="type a fault, such as “backup.”", touch="choose a fault.")
+        workspace.show_notice(f"Press {fault} and {choice} For dials, press {palette}.")
         if previous is not None and not previous.error:
             workspace.screen.notify(f"To return to the previous run, press {resume}.")
         try:

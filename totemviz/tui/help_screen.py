@@ -23,6 +23,11 @@ MOUSE_ACTIONS = (
     ("Drag", "Move through time with the bar at the bottom. To select text, hold Shift."),
     ("Hover", "Hover over a term in the Cluster view to see what it means."),
 )
+TOUCH_ACTIONS = (
+    ("Tap", "Open the menu of a node, the token, or a message, or go to an event."),
+    ("Drag", "Move through time with the bar at the bottom."),
+    ("Swipe", "Scroll a list or a log."),
+)
 SYMBOLS = (
     ("◆", "The token, in amber. Only the node that has the token can send messages."),
     ("Blue", "Data, such as a write or a message. A message or a new value has the color of the node that sent it."),
@@ -63,10 +68,12 @@ class HelpSection(NamedTuple):
     entries: Sequence[tuple[str, str]]
 
 
-def describe_screen(screen: Screen[Any]) -> HelpSection | None:
+def describe_screen(screen: Screen[Any], keymap: Keymap) -> HelpSection | None:
     """Return a screen's own help section, including its active keys, or None if the screen doesn't define one."""
     if not screen.HELP:
         return None
+    if keymap.is_touch_screen:
+        return HelpSection("This screen", [("Overview", getattr(screen, "TOUCH_HELP", screen.HELP))])
     own_bindings = [active.binding for active in screen.active_bindings.values() if active.node is screen]
     command_bindings = [binding for binding in own_bindings if binding.id and binding.description]
     keys = [(format_key(binding.key), binding.description) for binding in command_bindings]
@@ -83,6 +90,14 @@ def _list_key_sections(keymap: Keymap) -> list[HelpSection]:
         if entries:
             sections.append(HelpSection(group.value, entries))
     return sections
+
+
+def _describe_buttons(keymap: Keymap) -> HelpSection:
+    """Return the section that replaces the keys on a touch screen, without the buttons of lessons and talks."""
+    groups = CommandGroup.TIME, CommandGroup.LOOK, CommandGroup.CHANGE, CommandGroup.GENERAL
+    commands = (command for command in keymap.values() if command.group in groups and command.id != "page.down")
+    entries = [(keymap.describe(command.id), command.title) for command in commands if command.id in keymap.buttons]
+    return HelpSection("Buttons", entries)
 
 
 def _list_field_sections() -> Iterator[HelpSection]:
@@ -143,12 +158,16 @@ class HelpDialog(Dialog[None]):
         screen_help: HelpSection | None = None,
     ) -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
+        self._key_sections: list[HelpSection] = []
         if screen_help:
-            self._key_sections = []
             self._text_sections = [screen_help]
         else:
-            self._key_sections = _list_key_sections(keymap)
-            self._text_sections = [HelpSection("Mouse", MOUSE_ACTIONS), HelpSection("Legend", SYMBOLS)]
+            if keymap.is_touch_screen:
+                controls = [_describe_buttons(keymap), HelpSection("Touch", TOUCH_ACTIONS)]
+            else:
+                self._key_sections = _list_key_sections(keymap)
+                controls = [HelpSection("Mouse", MOUSE_ACTIONS)]
+            self._text_sections = [*controls, HelpSection("Legend", SYMBOLS)]
             if view_help:
                 self._text_sections.insert(0, HelpSection("This view", [view_help]))
         glossary = [(term, GLOSSARY[term]) for term in sorted(GLOSSARY, key=str.lower)]

@@ -54,6 +54,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         nodeid: The initial node. If there is no such node, the first node is used.
         check: Returns why an intervention is impossible, or "".
         search: The initial search text.
+        has_shell: Whether a prompt can refer the user to a shell command.
     """
 
     AUTO_FOCUS = "Input"
@@ -70,6 +71,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         *,
         check: Callable[[Intervention], str],
         search: str = "",
+        has_shell: bool = True,
     ) -> None:
         self._has_node_choice = any(fault.needs_node for group in groups.values() for fault in group)
         if self._has_node_choice:
@@ -78,6 +80,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             keys = {"enter": "choose", "escape": "cancel"}
         super().__init__(heading, keys)
         self._groups = groups
+        self._has_shell = has_shell
         self._cluster_nodes = nodes
         self._find_objection = check
         self._labels = {node.info.nodeid: node.info.label for node in nodes}
@@ -196,9 +199,9 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         if not fault.prompt:
             self.dismiss(self._build_interventions(fault, ""))
             return
-        field = PromptField(
-            fault.prompt.format(disks=", ".join(DISK_PROFILES)), fault.suggest_parameters(list(self._labels.values()))
-        )
+        action_list = "`totemviz run --actions`" if self._has_shell else "The manual"
+        label = fault.prompt.format(disks=", ".join(DISK_PROFILES), action_list=action_list)
+        field = PromptField(label, fault.suggest_parameters(list(self._labels.values())))
         prompt = PromptDialog(self._format_label(fault), [field], partial(self._build_interventions, fault), "apply")
         self.query_one(".box").visible = False
         self.app.push_screen(prompt, self._finish_prompt)

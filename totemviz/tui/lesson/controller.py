@@ -262,11 +262,14 @@ class LessonController:
         is_looking_back = is_backward or (is_forward and not run.is_at_pause_point)
         if not run.is_paused or is_looking_back:
             return ""
+        keymap = self.workspace.keymap
         if run.question is None:
-            return f"Press {self.workspace.keymap.describe('lesson.next')} to continue the lesson."
+            return f"Press {keymap.describe('lesson.next')} to continue the lesson."
         if not run.question.choices:
-            return "Answer the question first. Type a time, and then press Enter."
-        return "Answer the question first. Press the letter of your answer."
+            advice = keymap.choose_wording(keys="Type a time, and then press Enter.", touch="Fill in a time.")
+        else:
+            advice = keymap.choose_wording(keys="Press the letter of your answer.", touch="Tap your answer.")
+        return f"Answer the question first. {advice}"
 
     # Commands
 

@@ -50,7 +50,7 @@ class PaperDifferenceController:
         workspace = self.workspace
         scenario = session.scenario
         workspace.open(session, boot=False, is_example=True)
-        workspace.show_notice(f"To return to the list, press {workspace.keymap.describe('palette')} and type “paper.”")
+        workspace.show_notice(f"To return to the list, press {workspace.keymap.describe('paper')}.")
         # The description has two paragraphs: what the paper says, and what the simulation shows.
         paper, simulation = scenario.description.replace("`", "").strip().split("\n\n")
         if has_quirk:

@@ -37,6 +37,7 @@ from totemviz.tui.puzzle.text import (
 from totemviz.tui.widgets.dialogs import TextDialog
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header
+from totemviz.tui.widgets.link_dialog import LinkDialog
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.workspace.state import Workspace
 from totemviz.views.cluster.scene import MarkedPacket
@@ -110,6 +111,10 @@ class PuzzleScreen(Screen[None]):
         "The run stops wherever you can make a move. Choose a packet or a node with its number, its letter, the up and "
         "down keys, or a click. Then press the key of an action, or press Enter to continue without using a move. The "
         "left and right keys step through what has happened."
+    )
+    TOUCH_HELP = (
+        "The run stops wherever you can make a move. Tap a packet or a node, and then the button of an action. You can "
+        "also continue without using a move."
     )
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
@@ -402,12 +407,16 @@ class PuzzleScreen(Screen[None]):
         solution = encode_solution(game.level.name if is_bundled else game.level.path.name, game.attack.moves)
         text = f"{web_url}#lesson={solution}" if web_url and is_bundled else f"totemviz lesson {solution}"
         self.app.copy_to_clipboard(text)
-        lines = ["With this, another user can watch your solution or try the level first:", "", text, ""]
-        if not is_bundled:
-            lines.append(f"Send the file {game.level.path.name} too.")
-        lines.append("It has been copied to the clipboard, if your terminal allows that.")
+        heading = "Share your solution"
+        explanation = "With this, another user can watch your solution or try the level first:"
+        reminders = [] if is_bundled else [f"Send the file {game.level.path.name} too."]
+        keymap = self._workspace.keymap
+        if keymap.is_touch_screen:
+            self._workspace.show_dialog(LinkDialog(heading, " ".join([*reminders, explanation]), text))
+            return
+        lines = [explanation, "", text, "", *reminders, f"It has been copied to {keymap.describe_clipboard()}."]
         pieces = [piece for line in lines for piece in _cut_line(line, self._workspace.text_width)]
-        self._workspace.show_dialog(TextDialog("Share your solution", pieces))
+        self._workspace.show_dialog(TextDialog(heading, pieces))
 
     def _open_sandbox(self) -> None:
         """Continue the run that is on the screen in the simulator, with all views and faults."""
