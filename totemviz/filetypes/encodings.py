@@ -25,7 +25,7 @@ def refuse_wrong_encoding(text: str, name: str, start: bytes, first_number: int 
         first_number: The number of the line at which `text` begins.
     """
     if "\0" in text and (match := _UNDECODED_UTF16.search(text)):
-        cause = "it seems to be UTF-16, and the file doesn't begin with the matching byte order mark"
+        cause = "it seems to be UTF-16 without the matching byte order mark, or UTF-32"
         fix = "Save the whole file as UTF-8."
     elif start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) and (match := _find_undecoded_utf8(text)):
         cause = "the file begins as UTF-16, but seems to continue as UTF-8"
