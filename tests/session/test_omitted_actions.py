@@ -5,6 +5,7 @@ import pytest
 from tests.tiers import mark_all_but
 from tests.tui.sessions import started
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.events import Intervened
 from totemviz.jobs import run_job
 from totemviz.session.runs.comparison_runs import compare_without, find_root_cause
 from totemviz.session.simulation import Simulation
@@ -74,3 +75,29 @@ def test_undo_is_refused_if_a_planned_action_needs_the_last_one():
         run_job(undo_job(session))
     session.advance(SECOND)
     assert list_action_names(session.world) == ["add_node", "power_loss"]
+
+
+@pytest.mark.parametrize("omitted", mark_all_but({0}, range(3), pytest.mark.slow))
+def test_what_if_keeps_the_actions_of_the_same_instant(omitted):
+    session = started()
+    actions = [do.CutPower(node=3), do.CutPower(node=1), do.SendMessage(node=2)]
+    for action in actions:
+        session.intervene(action)
+    session.advance(10 * MS)
+    run_job(what_if_job(session, session.world.applied[omitted].after_event + 1))
+    del actions[omitted]
+    shown = [event for event in session.timeline if isinstance(event.body, Intervened)]
+    assert [(event.body.action, event.node) for event in shown] == [(each.action_name, each.node) for each in actions]
+    assert [event.id for event in shown] == [action.after_event + 1 for action in session.world.applied]
+    assert not session.world.has_diverged
+
+
+def test_what_if_is_refused_if_a_later_action_picked_one_packet_of_this_run():
+    session = started()
+    session.intervene(do.SendMessage(node=1))
+    while not (packets := session.world.find_packets_in_flight(0, 0, "orf_token")):
+        session.world.step()
+    session.seek_to_simulated_end()
+    session.intervene(do.DropPacket(sent_event=packets[0].sent, kind="orf_token"))
+    with pytest.raises(ValueError, match="the later action “drop"):
+        run_job(what_if_job(session, session.world.applied[0].after_event + 1))
