@@ -123,7 +123,7 @@ async def test_unreadable_file_is_an_error_until_it_is_fixed() -> None:
         assert (course.exercise, course.phase) == (2, Phase.TASK)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_finale_shows_the_code_beside_the_rack_and_ends_with_a_lesson() -> None:
     async with build(assemble_solution(), (80, 24)) as (user, course):
         await user.press("enter")

@@ -165,7 +165,7 @@ def disk_race() -> DialExperiment:
     return DialExperiment(find_dial("system-disk"), cache=RunCache())
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @given(
     write_s=st.floats(0.01, 2) | st.floats(0.01, 90),
     fsync_rate=st.integers(1, 200) | st.integers(1, 10_000),
@@ -224,7 +224,7 @@ async def open_dial(user, command_id: str) -> DialExperiment:
     return user.app.screen.experiment
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_dial_uses_the_open_cluster_even_after_it_has_opened_a_run() -> None:
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=4, ha=False)))
     async with drive(TotemvizApp(on_start=lambda app: app.workspace.open(simulation)), (80, 24)) as user:

@@ -41,7 +41,7 @@ def read_running_guests(user: User) -> list[list[str]]:
     return [sorted(vmids) for vmids in shown]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_two_nodes_recover_a_guest_only_with_the_vote_of_the_qdevice() -> None:
     outcomes = []
     async with drive(open_lesson("two-nodes"), SMALL) as user:
@@ -68,10 +68,15 @@ async def test_two_nodes_recover_a_guest_only_with_the_vote_of_the_qdevice() -> 
         pytest.param("maintenance", [[], [], ["130"]], marks=pytest.mark.nightly),
     ],
 )
-async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list[str]]) -> None:
+async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list[str]], exhaustive: bool) -> None:
+    """CI stops after the second step, in which node C has lost its guest."""
+    seen = []
     async with drive(open_lesson(name), SMALL) as user:
-        seen = [read_running_guests(user)[-1] async for _ in stop_at_last_screens(user)]
-    assert seen == guests_of_c
+        async for _ in stop_at_last_screens(user):
+            seen.append(read_running_guests(user)[-1])
+            if len(seen) == 2 and not exhaustive:
+                break
+    assert seen == (guests_of_c if exhaustive else guests_of_c[:2])
 
 
 @pytest.mark.slow
@@ -120,7 +125,7 @@ async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> Non
         assert selected in read_picture(user), user.text
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_diagnosis_returns_to_the_logs_of_all_nodes_and_lists_no_confusing_countdown() -> None:
     async with drive(open_lesson("challenge-17"), (120, 40)) as user:
         await user.wait_until(lambda: "›" in read_picture(user))
@@ -146,7 +151,7 @@ async def test_challenge_explains_no_line_unasked_and_marks_no_answer_that_was_n
         assert user.simulator.page is Page.CLUSTER
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_failover_chart_says_where_the_token_timeout_starts() -> None:
     async with drive(open_lesson("failover"), (120, 40)) as user:
         await anext(stop_at_last_screens(user))
@@ -181,7 +186,7 @@ async def test_step_without_a_task_shows_its_own_headline() -> None:
         assert "101.conf" in user.lines[1]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_isolating_a_second_node_in_the_quorum_lesson_gets_a_correction() -> None:
     async with drive(open_lesson("quorum"), SMALL) as user:
         run = user.workspace.lesson
@@ -232,7 +237,7 @@ async def test_extra_fault_pauses_playback_and_one_key_restarts_the_step() -> No
         assert (run.index, run.phase) == (0, Phase.EXPLAIN)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_arrow_key_offers_the_undo_where_the_steps_end() -> None:
     async with drive(open_lesson("failover"), SMALL) as user:
         run = user.workspace.lesson

@@ -156,7 +156,7 @@ async def test_minority_wins_only_by_saving_more_often_and_both_changes_are_draw
             assert changed_line in read_boxes(user, "pmxcfs")[nodeid - 1]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_checkpoint_lesson_counts_the_writes_secretly_and_ends_with_the_disks_behind() -> None:
     async with drive(open_lesson("checkpoint"), (80, 24)) as user:
         run = user.workspace.lesson
@@ -179,7 +179,7 @@ async def test_checkpoint_lesson_counts_the_writes_secretly_and_ends_with_the_di
         assert re.findall(r"cores: \d+", " ".join(read_boxes(user, "disk"))) == at_checkpoint
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_write_that_could_let_the_majority_win_must_be_undone() -> None:
     async with drive(open_lesson("catching-up"), (80, 24)) as user:
         run = user.workspace.lesson

@@ -23,17 +23,10 @@ WIDTHS_WITH_MEANINGS = (100, 120)
 DIRECTORY = Path(__file__).with_name("journeys")
 QUICK_JOURNEYS = ("readme-message", "readme-source")
 SLOW_JOURNEYS = (
-    "delayed-packets",
     "dying-holder",
-    "faults-without-effect",
     "idle-timeline",
-    "no-state-transfer",
-    "qnetd-off-during-sync",
     "readme-fault",
-    "readme-write",
     "rewound-action",
-    "ring-reconnection",
-    "source-timeouts",
 )
 """The sample that CI plays besides the quick journeys. The nightly tier plays the others."""
 MAX_PRESSES = 50

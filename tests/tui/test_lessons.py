@@ -50,10 +50,7 @@ MAX_STEPS = 6
 SUMMARY_S = 60
 SIZES = ((200, 60), (120, 40), (80, 24))
 """The sizes at which the labels must be visible. Lessons are played at the last size."""
-LESSON_MARKS = {
-    "four-stages": (),
-    **dict.fromkeys(("the-problem", "real-recording", "quorum", "domino", "diagnose"), pytest.mark.slow),
-}
+LESSON_MARKS = {"four-stages": (), "the-problem": pytest.mark.slow}
 """The lessons that CI plays on the screen, and their marks. The nightly tier plays the others."""
 
 

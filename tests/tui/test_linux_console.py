@@ -80,7 +80,7 @@ async def test_every_tone_is_readable_as_text_and_as_a_background() -> None:
     "keys",
     [
         "m right right right d enter right",
-        pytest.param("w" + " right" * 12 + " 2 3 4 tab tab tab tab ? escape ctrl+p", marks=pytest.mark.slow),
+        pytest.param("w" + " right" * 12 + " 2 3 4 tab tab tab tab ? escape ctrl+p", marks=pytest.mark.nightly),
         pytest.param("x tab down escape x i s o l a t e enter" + " right" * 10 + " v y 2", marks=pytest.mark.nightly),
         pytest.param("x s t a l l enter enter" + " right" * 8 + " c right 2", marks=pytest.mark.nightly),
     ],

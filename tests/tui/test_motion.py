@@ -117,7 +117,7 @@ async def test_motion_ends_with_the_screen_that_the_setting_shows_at_once(viewer
         (DropMessage(target=1), "m"),
         pytest.param(CutLinks(nodes=(3,)), "m", marks=pytest.mark.nightly),
         pytest.param(CutPower(node=3), "w", marks=pytest.mark.nightly),
-        (STALL, "w"),
+        pytest.param(STALL, "w", marks=pytest.mark.nightly),
     ],
     ids=["loss", "split", "power cut", "stall"],
 )

@@ -48,6 +48,7 @@ async def start_homelab(user: User) -> None:
     assert (simulation.scenario, simulation.conf) == build_scenario(HOMELAB)
 
 
+@pytest.mark.nightly
 async def test_homelab_from_the_start_screen_to_its_first_answer() -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await start_homelab(user)

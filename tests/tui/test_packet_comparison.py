@@ -96,7 +96,7 @@ async def test_two_futures_differ_in_the_aru_of_b_and_then_in_the_resend_of_a(si
         assert before == (session.moment, [branch.timeline.digest() for branch in session.branches])
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_escape_goes_back_one_level_from_an_inspected_packet() -> None:
     async with drive(open_sandbox()) as user:
         await create_two_futures(user)
@@ -112,7 +112,7 @@ async def test_escape_goes_back_one_level_from_an_inspected_packet() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["escape", "c"])
+@pytest.mark.parametrize("key", ["escape", pytest.param("c", marks=pytest.mark.nightly)])
 async def test_a_packet_that_only_the_other_run_has_is_inspected_there(key) -> None:
     session = started()
     session.intervene(do.SendMessage(node=3))
@@ -142,7 +142,7 @@ async def test_a_second_drop_is_compared_with_the_run_that_has_the_first() -> No
         assert {State.MESSAGE_LOST, State.MESSAGE_RESENT} <= {span.state for span in other.history.spans}
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_different_states_open_the_timelines_and_the_sequence_view_has_the_packets() -> None:
     async with drive(open_sandbox()) as user:
         await user.press(*CUT, "c")
@@ -166,7 +166,7 @@ async def test_an_earlier_comparison_of_timelines_does_not_hide_the_packets() ->
 @pytest.mark.parametrize(
     "keys",
     [
-        (*CUT, "u"),
+        pytest.param((*CUT, "u"), marks=pytest.mark.nightly),
         pytest.param((*SEND, *DROP, "u", *["right"] * 12), marks=pytest.mark.nightly),
         (*["right"] * 12, *["left"] * 6),
     ],
@@ -250,7 +250,7 @@ async def test_a_narrow_comparison_defines_the_field_and_covers_no_sender() -> N
         assert len(re.findall("◀═+◆ A's rec", user.text)) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_the_label_of_a_recovered_message_keeps_its_number_with_eight_nodes() -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=8)))), (80, 24)) as user:
         await user.press(*SEND, *CUT, "d", "enter", "c", "right", "right")
@@ -291,9 +291,7 @@ def test_packets_that_differ_only_in_their_contents_are_one_difference(actions, 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "keys",
-    mark_all_but(
-        [("m",), ("enter", "m", "3")], [("m",), ("home",), ("1", "3"), ("enter", "m", "3")], pytest.mark.nightly
-    ),
+    mark_all_but([("enter", "m", "3")], [("m",), ("home",), ("1", "3"), ("enter", "m", "3")], pytest.mark.nightly),
 )
 async def test_the_comparison_ends_when_the_user_moves_on(keys) -> None:
     async with drive(open_sandbox()) as user:

@@ -56,7 +56,7 @@ async def solve(user: User, name: str, start_key: str = "enter") -> None:
 
 @pytest.mark.slow
 async def test_the_whole_track_can_be_played_from_the_start_screen(exhaustive: bool) -> None:
-    skipped = [] if exhaustive else list(LEVELS)[:-3]
+    skipped = [] if exhaustive else list(LEVELS)[:-1]
     for name in skipped:
         ProgressStore().save_solution(name, len(SOLUTIONS[name]))
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
@@ -289,7 +289,7 @@ def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> Non
 
 
 LEVELS_AND_SIZES = product((name for name in LEVELS if LEVELS[name].moves.message), [(45, 30), (45, 44), (80, 24)])
-SAMPLED_LEVELS_AND_SIZES = [("break-order", (45, 44)), ("break-lost-token", (45, 30)), ("break-resend", (80, 24))]
+SAMPLED_LEVELS_AND_SIZES = [("break-lost-token", (45, 30)), ("break-resend", (80, 24))]
 
 
 @pytest.mark.slow

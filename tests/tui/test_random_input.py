@@ -107,9 +107,7 @@ def ready_for_any_input(monkeypatch: pytest.MonkeyPatch, painting: None) -> None
 
 
 @pytest.mark.usefixtures("ready_for_any_input")
-@pytest.mark.parametrize(
-    "name", mark_all_but({"simulation", "recording", "lesson", "puzzle"}, APPS, pytest.mark.nightly)
-)
+@pytest.mark.parametrize("name", mark_all_but({"simulation"}, APPS, pytest.mark.nightly))
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
 @pytest.mark.slow
 async def test_random_input_does_not_crash_the_app(name: str, seed: int) -> None:
@@ -179,11 +177,11 @@ async def show_exercise(user: User, directory: Path) -> None:
         show_outcome,
         show_rack,
         pytest.param(show_dial, marks=pytest.mark.nightly),
-        show_stall,
+        pytest.param(show_stall, marks=pytest.mark.nightly),
         pytest.param(show_cluster_dialog, marks=pytest.mark.nightly),
         pytest.param(show_end_of_lesson, marks=pytest.mark.nightly),
-        show_puzzle,
-        show_exercise,
+        pytest.param(show_puzzle, marks=pytest.mark.nightly),
+        pytest.param(show_exercise, marks=pytest.mark.nightly),
     ],
 )
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
@@ -219,7 +217,7 @@ async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", mark_all_but(["x", "ctrl+p"], ["s", "x", "escape", "ctrl+p"], pytest.mark.nightly))
+@pytest.mark.parametrize("key", mark_all_but(["x"], ["s", "x", "escape", "ctrl+p"], pytest.mark.nightly))
 async def test_menu_survives_every_narrow_width(key: str) -> None:
     async with drive(TotemvizApp(started()), (14, 12)) as user:
         await user.press(key)

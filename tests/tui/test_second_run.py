@@ -12,7 +12,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult
 from totemviz.tui.app import TotemvizApp
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.nightly
 
 
 def create_session():

@@ -143,7 +143,7 @@ async def test_menu_opens_the_screen_and_a_click_stalls_and_releases_the_disk(cl
         assert isinstance(user.app.screen, StartScreen)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_clock_announces_that_it_speeds_up_and_slows_down_for_the_last_chance(clock: FakeClock) -> None:
     async with drive(open_stall(), SMALL) as user:
         run = user.app.screen.run
@@ -206,7 +206,7 @@ async def test_stall(snapshot: SnapshotAssertion) -> None:
         await assert_matches_at_sizes(user, snapshot, "ending", SIZES)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_without_ha_the_real_node_stays_a_member_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NO_COLOR", "1")
     async with drive(open_stall(Settings(keys={"fault": "f", "lesson.hint": "j"})), SMALL) as user:
@@ -366,7 +366,7 @@ async def test_each_live_step_resumes_and_can_be_completed_by_hints(name: str) -
         assert ProgressStore().records[name].completed_steps == index + 1
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_lesson_continues_after_the_menu_and_leads_to_its_puzzle() -> None:
     async with drive(open_lesson("domino"), SMALL) as user:
         lesson = user.workspace.lesson

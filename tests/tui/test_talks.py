@@ -5,10 +5,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
-from hypothesis import Phase, example, given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.tiers import IS_NIGHTLY
 from tests.tui.harness import drive, open_sandbox
 from tests.tui.slide_reader import read_headlines, read_picture
 from tests.tui.talk_user import (
@@ -89,17 +88,17 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
     assert [read_picture(html, number) for number, _ in enumerate(kept, start=1)] == [svg for _, svg in kept]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @given(st.lists(PARTS, min_size=2, max_size=3))
 @example([["send", "step"], ["send", "drop", "undo", "three steps"], ["slide", "cut power", "three steps", "timeline"]])
 @example([["isolate", *["three steps"] * 3, "inspector", "node", "node", "node"], ["step", "sequence"]])
-@settings(max_examples=10, phases=list(Phase) if IS_NIGHTLY else [Phase.explicit])
+@settings(max_examples=10)
 def test_a_chapter_is_the_same_when_kept_after_later_actions_after_reopening_and_on_the_slides(parts):
     with TemporaryDirectory() as directory:
         asyncio.run(play_and_reopen(parts, Path(directory) / "talk.toml"))
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_a_remote_shows_every_slide_in_both_directions():
     async with drive(open_copy_of_talk(), (80, 24)) as user:
         chapters = user.workspace.simulation.talk.chapters
