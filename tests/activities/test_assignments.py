@@ -91,14 +91,14 @@ def test_a_cheat_in_a_saved_branch_fails(check):
         pytest.param("two-rooms", "nodes = 4, qdevice = true", "nodes = 5", "Solved.", marks=pytest.mark.nightly),
         case("two-rooms", '"105s", action = "power_loss", node = 4', '"139s", action = "power_loss", node = 4', "105s"),
         pytest.param("run-twice", '"35s"', '"65s"', "Solved.", marks=pytest.mark.nightly),
-        case("run-twice", '"35s"', '"85s"', "A node was fenced"),
+        pytest.param("run-twice", '"35s"', '"85s"', "A node was fenced", marks=pytest.mark.nightly),
         case("lost-write", '"write", node = 2', '"write", node = 1', "must get an OK and then disappear"),
         case("lost-write", '"20s", action = "heal"', '"41s", action = "heal"', "ends at 40s"),
         case("lost-write", 'stop_after = "40s"', 'stop_after = "24h"', "Solved."),
         case("recovery", '"5000300us"', '"4s"', "Node C must resend"),
-        case("recovery", '"5000600us"', '"6s"', "Node B must resend"),
+        pytest.param("recovery", '"5000600us"', '"6s"', "Node B must resend", marks=pytest.mark.nightly),
         case("minority-wins", '"5000300us"', '"6s"', "Node C must become the leader"),
-        case("minority-wins", '"15s"', '"4s"', "Node A must acknowledge a write"),
+        pytest.param("minority-wins", '"15s"', '"4s"', "Node A must acknowledge a write", marks=pytest.mark.nightly),
     ],
 )
 def test_variations_of_the_solutions(check, name, old, new, expected):

@@ -70,7 +70,7 @@ def run_headless(*arguments: object) -> dict:
     return json.loads(run_totemviz("run", *arguments, "--headless", "--json").stdout)["outcome"]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_every_position_has_the_outcome_of_a_headless_run(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(chain_module, "EXTRA_RUNS", 1)  # These follow the two runs, and aren't compared.
     positions = json.loads(run_totemviz("dial", example, "--runs", 2, "--json").stdout)["positions"]
@@ -81,7 +81,10 @@ def test_every_position_has_the_outcome_of_a_headless_run(example: Path, monkeyp
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "value", "repetition"), [("system-disk", "usb-stick", 1), ("fsync-stall", "55s", 4)])
+@pytest.mark.parametrize(
+    ("name", "value", "repetition"),
+    [("system-disk", "usb-stick", 1), pytest.param("fsync-stall", "55s", 4, marks=pytest.mark.nightly)],
+)
 def test_run_with_a_filled_log_opens_as_it_was_reported(name: str, value: str, repetition: int) -> None:
     experiment = open_bundled(name)
     chain = experiment.results[experiment.dial.file.values.index(value)][-1]
@@ -106,7 +109,9 @@ def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_i
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("stall_s", "state"), [(1, State.TOKEN_TIMEOUT), (5, State.REMOVED)])
+@pytest.mark.parametrize(
+    ("stall_s", "state"), [(1, State.TOKEN_TIMEOUT), pytest.param(5, State.REMOVED, marks=pytest.mark.nightly)]
+)
 def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: State) -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), 1, RunCache())
     limit = complete_chain(experiment, f"{stall_s}s").next_limit
@@ -210,12 +215,12 @@ def test_every_file_of_results_belongs_to_a_dial() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_bundled_results_equal_new_simulations(name: str, exhaustive: bool) -> None:
-    """Repeat one run each of the first, middle, and last chains. The nightly tier repeats every run."""
+    """Repeat the last run of the middle chain. The nightly tier repeats every run."""
     advice = f"The results of the dial {name} have changed. Run `poe update dials`."
     chains = open_bundled(name).list_all_chains()
     assert all(chain.is_complete for chain in chains), advice
     middle = chains[len(chains) // 2]
-    sample = [(chains[0], 0), (middle, len(middle.runs) - 1), (chains[-1], 1)]
+    sample = [(middle, len(middle.runs) - 1)]
     every_run = [(chain, repetition) for chain in chains for repetition in range(len(chain.runs))]
     for chain, repetition in every_run if exhaustive else sample:
         is_equal = encode_run(chain.runs[repetition]) == encode_run(run_trial(chain.create_trial(repetition)))

@@ -82,7 +82,7 @@ def test_single_node_has_a_disk_but_no_switch() -> None:
             find_dial(name, cluster)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_long_stall_on_zfs_is_fenced_only_with_a_nearly_full_log() -> None:
     chain = DialExperiment(find_dial("fsync-stall", build_cluster(filesystem=("zfs",))), 1).results[-1][1]
     while not chain.is_final:

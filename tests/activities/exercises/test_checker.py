@@ -25,15 +25,15 @@ from totemviz.activities.exercises.trial import AttackTrial
 from totemviz.views.drawing.canvas import Canvas
 
 SOLUTION = compile_source(assemble_solution())
-COSTLY = (
-    "discards-only-when-idle",
-    "discards-after-three-laps",
-    "remembers-seq",
-    "hides-its-copies",
-    "discards-after-eight-laps",
-    "repairs-only-when-idle",
-)
-"""Answers that take long to refute, and whose kind of test another answer covers."""
+COSTLY = {
+    "discards-only-when-idle": pytest.mark.nightly,
+    "discards-after-three-laps": pytest.mark.slow,
+    "remembers-seq": pytest.mark.slow,
+    "hides-its-copies": pytest.mark.nightly,
+    "discards-after-eight-laps": pytest.mark.nightly,
+    "repairs-only-when-idle": pytest.mark.nightly,
+}
+"""Answers that take long to refute, and whose kind of test another answer covers, with the marks of their tiers."""
 TYPICAL_RIGHT = ("delivers-on-token",)
 """The right answers that CI checks with the quick search. The others get only some attacks there."""
 TYPICAL_WRONG = {sample.exercise: name for name, sample in WRONG.items() if name not in COSTLY}.values()
@@ -57,9 +57,7 @@ def draw(run: Run, frame: Frame, size: tuple[int, int] = (70, 30)) -> str:
     return "\n".join(map(canvas.get_text, range(canvas.height)))
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.slow) if name in COSTLY else name for name in WRONG]
-)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=COSTLY.get(name, ())) for name in WRONG])
 def test_wrong_answer_fails_with_a_short_run(name: str) -> None:
     sample = WRONG[name]
     run = fail(name)
@@ -261,7 +259,7 @@ def attacks(draw: st.DrawFn) -> Attack:
     return Attack(members, tuple(sends), tuple(draw(st.lists(fault, max_size=6))))
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @settings(max_examples=12)
 @given(attacks())
 def test_solution_delivers_the_sentence_under_any_attack(attack: Attack) -> None:

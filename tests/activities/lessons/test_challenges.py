@@ -34,7 +34,7 @@ EXPECTED_STATES = _TABLES["states"]
 EXPECTED_CHAINS = _TABLES["chains"]
 """How some causal chains start and end."""
 
-QUICK_SUBSET = {"disk-full", "stale-conf"}
+QUICK_SUBSET = {"stale-conf"}
 
 FIXES = {
     "config-moved": (
@@ -85,7 +85,7 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
         assert not any(isinstance(event.body, GuestStopped) for event in run.session.timeline[began:])
 
 
-@pytest.mark.parametrize("number", mark_all_but({6, 21}, range(1, len(EXPECTED_STATES) + 1), pytest.mark.nightly))
+@pytest.mark.parametrize("number", mark_all_but({21}, range(1, len(EXPECTED_STATES) + 1), pytest.mark.nightly))
 @pytest.mark.slow
 def test_challenge_opens_with_its_question_and_states_its_fix_once(number: int) -> None:
     """In challenge 6, every node is off when the call comes. Challenge 21 asks for its fix."""

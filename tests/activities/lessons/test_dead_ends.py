@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from tests.activities.lessons.curious_learner import Learner, inject_random_fault, is_told_to_undo
-from tests.tiers import IS_NIGHTLY
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.live_tasks import Goal, StallTask
 from totemviz.activities.lessons.model_run import restart_task_job, watch_for_dead_ends
@@ -22,7 +22,7 @@ from totemviz.units import SECOND, SignedDuration
 SEEDS = range(8 if IS_NIGHTLY else 1)
 MAX_MOVES_BEFORE_FAULT = 3
 QUICK_LESSONS = {"lost-packet", "quorum"}
-SAMPLED_LESSONS = {"token", "write-path", "dead-node", "change-conf", "recovery", "catching-up"}
+SAMPLED_LESSONS = {"token", "write-path", "recovery"}
 """The other lessons that get a random fault in CI. The rest get theirs in the nightly tier."""
 
 
@@ -107,7 +107,9 @@ def test_random_fault_ends_in_success_or_in_an_offer_that_works(name: str, seed:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("name", [*filter(list_stall_tasks, COURSE_ORDER)])
+@pytest.mark.parametrize(
+    "name", mark_all_but({"hung-disk"}, filter(list_stall_tasks, COURSE_ORDER), pytest.mark.nightly)
+)
 def test_random_toggles_of_the_disk_end_in_success_or_in_advice(name: str, seed: int) -> None:
     rng = Random(f"{name}/{seed}")
     task = open_task(name, rng.choice(list_stall_tasks(name))).live
@@ -156,7 +158,7 @@ def test_no_offer_while_the_learner_has_yet_to_follow_the_instruction() -> None:
     assert not run.is_undo_offered
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_no_offer_for_a_slow_learner_who_chooses_other_faults_than_the_solution() -> None:
     run = open_task("quorum", 2)
     act(run, RestoreLinks(nodes=(3,)))
@@ -201,7 +203,7 @@ def test_harmless_extra_action_gets_no_offer(name: str, index: int) -> None:
     assert run.index == index + 1
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_quiet_period_after_the_nodes_were_fenced_is_not_a_success() -> None:
     run = open_task("maintenance", 2)
     disarm, wait, fail_switch = run.step.solution

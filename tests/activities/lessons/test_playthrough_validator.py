@@ -29,7 +29,7 @@ from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
-SAMPLED_LESSONS = {"token", "lost-packet", "aru", "write-path", "real-recording", "recovery"}
+SAMPLED_LESSONS = {"token", "lost-packet", "real-recording"}
 """The lessons that CI validates, which plays them many times. `test_stops.py` plays every lesson once."""
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 
@@ -47,7 +47,7 @@ def test_bundled_lesson_is_valid(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("steps", range(11))
+@pytest.mark.parametrize("steps", mark_all_but({0, 5, 10}, range(11), pytest.mark.nightly))
 def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     """Check that the scripted write still counts if it ends early, and that undo doesn't remove it."""
     run = LessonRun.open(find_lesson("the-problem"))
@@ -109,7 +109,7 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
     assert [done for _, done in run.guide.checklist] == [True, False]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_failed_task_pauses_playback_and_its_advice_works() -> None:
     """Check that going back 30 seconds, as the feedback advises, leaves time to restore the links."""
     run = LessonRun.open(find_lesson("watchdog"))

@@ -21,7 +21,7 @@ from tests.activities.puzzles.solutions import (
 )
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from tests.tiers import IS_NIGHTLY, mark_all_but
+from tests.tiers import mark_all_but
 from totemviz.activities.catalog import find_level
 from totemviz.activities.progress import ProgressStore
 from totemviz.activities.puzzles import attack as attack_module
@@ -108,7 +108,7 @@ def test_exhaustive_search_finds_no_problem(name: str) -> None:
         ("break-order", [tamper("duplicate", 8192, "B")], MomentKind.DUPLICATE),
         ("break-resend", [tamper("delay", 4096, "C")], MomentKind.LATE),
         ("break-lost-token", [tamper("drop", 8192, "A")], MomentKind.REQUESTED),
-        ("break-recovery", [tamper("drop", 8192, "B")], MomentKind.REQUESTED),
+        pytest.param("break-recovery", [tamper("drop", 8192, "B")], MomentKind.REQUESTED, marks=pytest.mark.nightly),
         ("break-recovery", [CUT_C_AT_OK], None),
         ("break-second-reading", [tamper("drop", 4096, "B"), CUT_A_AT_OK], MomentKind.WARNED),
         ("break-lost-ok", [tamper("drop", 6144, "C"), CUT_B_AT_OK], MomentKind.RECOVERED),
@@ -180,8 +180,8 @@ def test_safe_delivery_still_acknowledges_the_write_of_an_isolated_sender() -> N
 # The game
 
 
-@pytest.mark.slow
-@settings(max_examples=8 if IS_NIGHTLY else 4, deadline=None)
+@pytest.mark.nightly
+@settings(max_examples=8, deadline=None)
 @given(st.sampled_from([name for name in LEVELS if name != "break-fencing"]), st.data())
 def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, data: st.DataObject) -> None:
     game = Game(LEVELS[name])

@@ -346,19 +346,18 @@ SERIES = {
     "stall during the checkpoint": (FileSystem.ZFS, False, [0, 620, 0]),
 }
 """The file system, whether the clusters have HA, and the number of ticks before each key press."""
-NIGHTLY_SERIES = {"release after the upper watchdog has expired", "stall after the ending of a rescue"}
-SERIES_WITH_ENDING = {"double press after the removal", "stall during the checkpoint"}
-"""The series that CI plays to the ending, which takes another minute or two of simulated time."""
+SAMPLED_SERIES = {"release between the two timeouts", "release before the checkpoint"}
+"""The series that CI plays. It stops before the ending, which takes another minute or two of simulated time."""
 TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", mark_all_but(SERIES.keys() - NIGHTLY_SERIES, SERIES, pytest.mark.nightly))
+@pytest.mark.parametrize("name", mark_all_but(SAMPLED_SERIES, SERIES, pytest.mark.nightly))
 def test_picture_agrees_with_the_spans_in_a_series_of_stalls(name: str, exhaustive: bool) -> None:
     filesystem, has_ha, waits = SERIES[name]
     checked = CheckedRun(filesystem, has_ha)
     checked.press_after(waits)
-    if exhaustive or name in SERIES_WITH_ENDING:
+    if exhaustive:
         checked.stall_until_the_ending()
     else:
         checked.wait(10 * TICKS_PER_S)

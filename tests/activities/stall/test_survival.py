@@ -83,7 +83,7 @@ def test_all_runs_are_drawn_to_the_scale_of_the_axis(healthy_run: StallRun, widt
     ("filesystem", "marked_row", "press_count"),
     [
         (FileSystem.ZFS, 1, 1),
-        (FileSystem.EXT4, 0, 3),
+        pytest.param(FileSystem.EXT4, 0, 3, marks=pytest.mark.nightly),
         pytest.param(FileSystem.EXT4, 0, 1, marks=pytest.mark.nightly),
         pytest.param(FileSystem.ZFS, 1, 3, marks=pytest.mark.nightly),
     ],
