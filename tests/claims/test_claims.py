@@ -53,7 +53,7 @@ class Claim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 CLAIMS = msgspec.toml.decode(Path(__file__).with_name("claims.toml").read_bytes(), type=dict[str, Claim])
 QUOTES = [quote for claim in CLAIMS.values() for quote in claim.quotes]
 SCENARIOS = {name: f"idle_writes = false\n{claim.scenario}" for name, claim in CLAIMS.items() if claim.scenario}
-SHORT_SCENARIOS = {name for name, text in SCENARIOS.items() if parse_scenario(text, name).stop_after <= 240 * SECOND}
+SHORT_SCENARIOS = {name for name, text in SCENARIOS.items() if parse_scenario(text, name).stop_after <= 90 * SECOND}
 """The scenarios that CI runs. The nightly tier runs all of them."""
 
 

@@ -63,6 +63,7 @@ def test_label_of_a_recovery_names_what_has_recovered() -> None:
     assert {"pmxcfs reconnects", "separation ends"} <= shortest
 
 
+@pytest.mark.nightly
 def test_restoring_the_links_reveals_no_new_link_problem() -> None:
     links = []
     for scene in list_scenes(do.CutLinks(at=at(6), nodes=(3,)), do.RestoreLinks(at=at(80))):

@@ -6,6 +6,7 @@ from itertools import product
 import pytest
 from rich.cells import cell_len
 
+from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster import situations
 from tests.views.cluster.situations import at, render, simulate
@@ -156,7 +157,10 @@ def test_the_rack_keeps_its_boxes(situation, size):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("situation", ["idle", "join", "recovery", "five-split", "retransmit"])
+@pytest.mark.parametrize(
+    "situation",
+    mark_all_but(["join", "retransmit"], ["idle", "join", "recovery", "five-split", "retransmit"], pytest.mark.nightly),
+)
 def test_picture_fits_any_size_and_shows_the_nodes_and_the_packet_if_it_has_room(situation):
     context = get_context(Stepper(situations.get_context(situation).session))
     for layers in RING, RACK:

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.tiers import IS_NIGHTLY, mark_all_but
+from tests.tiers import mark_all_but
 from tests.views.cluster.situations import at, simulate
 from totemviz.events import events as ev
 from totemviz.examples.recordings import find_recording
@@ -278,8 +278,8 @@ def run(nodes: int, faults: list[tuple[str, int, int]], seed: int, seconds: floa
 RECOVERY = [("lost message", 1, 0), ("message", 2, 100), ("power cut", 2, 500)]
 
 
-@pytest.mark.slow
-@settings(max_examples=100 if IS_NIGHTLY else 1, deadline=None)
+@pytest.mark.nightly
+@settings(max_examples=100, deadline=None)
 @given(
     nodes=st.integers(2, 5),
     faults=st.lists(
@@ -298,7 +298,7 @@ def test_random_runs(nodes, faults, seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fault", ["power cut", "isolation"])
+@pytest.mark.parametrize("fault", ["power cut", pytest.param("isolation", marks=pytest.mark.nightly)])
 def test_statuses_when_the_sender_fails(fault):
     faults = [*RECOVERY[:2], (fault, 2, 500)]
     seen = check_statuses_during(run(3, faults, seed=7), 3, faults, seed=7)
@@ -330,6 +330,6 @@ def test_the_checks_reach_every_kind_of_value(exhaustive):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", mark_all_but(RECORDINGS[:3], RECORDINGS, pytest.mark.nightly))
+@pytest.mark.parametrize("name", mark_all_but(RECORDINGS[:1], RECORDINGS, pytest.mark.nightly))
 def test_recordings(name):
     assert check_positions(find_recording(name).open_session(), 1, seed=1, count=40)

@@ -65,7 +65,7 @@ RUNS = {
 }
 """The picture, the number of nodes, the actions and numbers of presses, and the legs that must be seen."""
 QUICK_RUNS = "lost message", "lost write"
-SAMPLED_RUNS = "lost token", "write and stall", "write behind a gap"
+SAMPLED_RUNS = "lost token", "write behind a gap"
 """The other runs that CI checks. The nightly tier checks the rest."""
 
 
@@ -190,7 +190,7 @@ def test_copies_leave_without_overlapping() -> None:
         assert widths == {len(sprite.text) + 2}
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_commit_token_and_copies_stop_in_time_during_a_one_way_cut() -> None:
     stepper = start(Picture.RING, 5, [do.CutLinkOneWay(source=1, target=2)])
     for press in iter_presses(stepper, [(100, 25)]):
@@ -320,7 +320,7 @@ def test_copy_behind_a_gap_stays_visible_until_pmxcfs_applies_it() -> None:
 @pytest.mark.parametrize(
     ("script", "has_qdevice", "has_votes"),
     [
-        ([LOSS, WRITE], False, False),
+        pytest.param([LOSS, WRITE], False, False, marks=pytest.mark.nightly),
         ([LOSS, WRITE], True, True),
         pytest.param([do.SetExpectedVotes(node=1, votes=5), 3, WRITE], False, True, marks=pytest.mark.nightly),
         pytest.param([do.CutPower(node=4), 6, WRITE], False, True, marks=pytest.mark.nightly),
@@ -359,7 +359,7 @@ def test_rings_agree_on_the_dots_and_a_rebooted_node_still_has_no_qdevice_vote()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(80, 19), SIZE])
+@pytest.mark.parametrize("size", [(80, 19), pytest.param(SIZE, marks=pytest.mark.nightly)])
 def test_entries_of_a_resync_travel_to_the_outdated_node(size: tuple[int, int]) -> None:
     stepper = start(Picture.RACK, 3, [do.CutLinks(nodes=(3,)), 6, WRITE, 12, do.RestoreLinks()])
     racks = step_through_racks(stepper, size)

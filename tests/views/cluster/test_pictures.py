@@ -11,6 +11,7 @@ import pytest
 from rich.cells import cell_len
 
 from tests.headlines import read_headline
+from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster.rack_reader import DrawnRack
 from tests.views.cluster.situations import (
@@ -73,8 +74,13 @@ def test_picture(situation, size, show, snapshot):
     assert picture == snapshot(extension_class=TextSnapshot)
 
 
+COSTLY_SITUATIONS = {"two-writes", "window", "fenced", "five-split", "qdevice-node-offline", "eight-nodes"}
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("situation", SITUATIONS)
+@pytest.mark.parametrize(
+    "situation", mark_all_but(SITUATIONS.keys() - COSTLY_SITUATIONS, SITUATIONS, pytest.mark.nightly)
+)
 def test_any_size_and_layer_can_be_drawn_and_explained(situation, exhaustive):
     """In CI, the layers take turns at the sizes. The nightly tier draws each layer at every size."""
     sizes = list(product((0, 9, 30, 61, 130), (0, 3, 11, 40)))
@@ -102,10 +108,7 @@ def test_nothing_is_red_in_a_healthy_cluster(situation):
     [
         2,
         3,
-        *(
-            pytest.param(count, marks=pytest.mark.slow if count in (5, 8) else pytest.mark.nightly)
-            for count in range(4, 9)
-        ),
+        *(pytest.param(count, marks=pytest.mark.slow if count == 5 else pytest.mark.nightly) for count in range(4, 9)),
     ],
 )
 def test_round_ring_shows_every_node_the_stages_and_each_copy_of_a_multicast(count):

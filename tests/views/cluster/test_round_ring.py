@@ -109,7 +109,16 @@ def test_slots_queues_and_bars_match_the_daemons_under_packet_loss_and_across_a_
     assert session.cursor.state.nodes[1].members == (1, 2)
 
 
-@pytest.mark.parametrize("count", [3, *(pytest.param(count, marks=pytest.mark.slow) for count in (2, 4, 5, 8))])
+@pytest.mark.parametrize(
+    "count",
+    [
+        3,
+        *(
+            pytest.param(count, marks=pytest.mark.slow if count in (2, 8) else pytest.mark.nightly)
+            for count in (2, 4, 5, 8)
+        ),
+    ],
+)
 def test_gap_and_the_message_behind_it_are_visible_without_color(count):
     session = simulate(3, do.DropMessage(at=at(3), target=count), do.SendMessage(at=at(3), node=1), nodes=count)
     lost = seek(session, totem.MessageOrdered).cursor.event.body.seq

@@ -47,8 +47,6 @@ SAMPLED_RUNS = [
     ("lost message", 8, "plain"),
     ("lost token", 5, "sandbox"),
     ("isolation", 2, "slots"),
-    ("hung disk", 3, "sandbox"),
-    ("split", 6, "plain"),
 ]
 """The other runs that CI checks. The nightly tier checks the rest."""
 

@@ -12,6 +12,7 @@ from rich.cells import cell_len
 
 from tests.model.analysis.histories import run_demo, simulate, start_demo
 from tests.sim.runs import seconds
+from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views.timeline.situations import CASES, HA, SITUATIONS, get_scene, get_text, get_tints, read_files, show
 from totemviz.events.state_table import get_row, load_table
@@ -80,7 +81,12 @@ def test_a_tiny_size_is_no_error(size):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
 
 
-@pytest.mark.parametrize("situation", [*SITUATIONS, "long-names"])
+@pytest.mark.parametrize(
+    "situation",
+    mark_all_but(
+        {"two-models", "seven-nodes", "capture", "long-names"}, [*SITUATIONS, "long-names"], pytest.mark.nightly
+    ),
+)
 @pytest.mark.slow
 def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
     """Follow each word onto the canvas, and check that it arrives whole and with a gap on each side."""
