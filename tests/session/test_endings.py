@@ -74,16 +74,58 @@ def step_to_stage(tour: Tour, stage: int) -> int:
 # Every menu
 
 
-BRIEF_KINDS = (do.DropToken, do.DropMessage, do.WriteFile)
-"""CI follows every entry on the rack, and these on the ring too. Other tests follow longer faults on the ring."""
+NIGHTLY_LABELS = {
+    "Kill corosync and pmxcfs on {node} (systemd restarts them)",
+    "Kill corosync and pmxcfs on {node} permanently",
+    "Start {node} again",
+    "Stop corosync and pmxcfs on {node} cleanly",
+    "Pause pmxcfs on {node}",
+    "Freeze all processes on {node}, like a paused VM",
+    "Change the clock on {node}",
+    "Add a node",
+    "Stall the disk on {node}",
+    "Slow down the disk on {node}",
+    "Change the disk type on {node}",
+    "Fill the disk on {node}",
+    "Cause disk I/O errors on {node}",
+    "Run a backup on {node}",
+    "Repair the disk on {node}",
+    "Isolate {node}",
+    "Partition the cluster",
+    "Turn off the switch",
+    "Turn off all switches",
+    "Set packet loss on all links",
+    "Set the delay on all links",
+    "Make the NIC on {node} flap",
+    "Disarm HA (run the command on {node})",
+    "Arm HA again (run the command on {node})",
+    "Crash the guests on {node}",
+    "Repair all guests",
+    "Run ha-manager on {node}",
+    "Reboot or shut down {node}",
+    "Break the watchdog on {node}",
+    "Start the QNetd host again",
+    "Disconnect {node} from the QNetd host",
+    "Override a timeout on all nodes",
+    "Edit corosync.conf on {node}",
+    "Run corosync-cfgtool -R (reload) on {node}",
+    "Repair the link",
+    "Set packet loss on the link",
+    "Set the delay on the link",
+}
+"""The entries that only the nightly tier follows. In CI, stories run their faults. Don't add an entry that has none."""
 
-TYPICAL_KINDS = (*BRIEF_KINDS, do.CutPower, do.StartNode, do.StallDisk, do.CutLinks)
+BRIEF_KINDS = (do.DropToken, do.DropMessage, do.WriteFile)
+"""CI follows the other entries on the rack, and these on the ring too. Other tests follow longer faults on the ring."""
+
+TYPICAL_KINDS = (*BRIEF_KINDS, do.CutPower)
 """The kinds of entry for which CI also checks the way back."""
 
 
 def list_menu_cases() -> Iterator[object]:
     for entry in *ALL_FAULTS, *list_link_faults(3, 1, "the link"):
-        yield pytest.param(entry, Picture.RACK, id=f"{entry.label}-rack")
+        marks = [pytest.mark.nightly] if entry.label in NIGHTLY_LABELS else []
+        yield pytest.param(entry, Picture.RACK, id=f"{entry.label}-rack", marks=marks)
         marks = [] if entry.kind in BRIEF_KINDS else [pytest.mark.nightly]
         yield pytest.param(entry, Picture.RING, id=f"{entry.label}-ring", marks=marks)
 
@@ -109,7 +151,7 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> Non
         assert tour.session.moment == tour.frames[0].moment
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_way_back_through_a_split_on_the_ring() -> None:
     tour = start(nodes=4)
     check_ending(tour, do.CutLinks(nodes=(1, 3)), Picture.RING)
@@ -119,7 +161,7 @@ def test_way_back_through_a_split_on_the_ring() -> None:
 MOMENTS = [(1, 0, True), (2, 0, True), (3, 0, True), (4, 0, True), (2, 0, False), (4, 3, True), (4, 1, False)]
 """The stage of the visit, the number of steps back from it, and whether the node holds the token."""
 
-CI_MOMENTS = [[(1, 0, True)], [(4, 3, True)], [(2, 0, False)], MOMENTS]
+CI_MOMENTS = [[(1, 0, True)], [], [], MOMENTS]
 """The moments at which CI tries each entry of the node menu. The last entry has a brief experiment."""
 
 
@@ -353,7 +395,7 @@ def test_slow_link_does_not_repeat_the_same_request() -> None:
     tour.finish(30)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_versions_are_compared_in_one_step() -> None:
     tour = start(Picture.RACK)
     tour.act(suggest_write(tour.session.cursor.state, 1))  # Otherwise, the whole resync is one step.
@@ -385,7 +427,7 @@ def test_refused_write_is_reported_at_once_and_only_once() -> None:
     assert State.WRITE_FAILED not in [step.spans[0].state for step in tour.stepper.iter_steps(20 * SECOND)]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_failed_start_is_one_step_per_node_and_a_useless_repair_says_so() -> None:
     tour = start(Picture.RACK)
     check_ending(tour, DAMAGE[do.RepairGuest], Picture.RACK)
@@ -426,9 +468,16 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["disk_fault node=3 fault=stuck", "power_loss node=3"], "would reveal", False),
         (["expected_votes node=3 votes=1"], "recovered", False),
         (["partition nodes=3", "send node=1"], "A and B delivered", True),
-        (["disk_fault node=3 fault=slow factor=10000", "power_loss node=3"], "now runs on", True),
-        (["break_watchdog node=3", "pause node=3 duration=10s"], "could run twice", True),
-        ([PAUSE], "watchdog on B", True),
+        pytest.param(
+            ["disk_fault node=3 fault=slow factor=10000", "power_loss node=3"],
+            "now runs on",
+            True,
+            marks=pytest.mark.nightly,
+        ),
+        pytest.param(
+            ["break_watchdog node=3", "pause node=3 duration=10s"], "could run twice", True, marks=pytest.mark.nightly
+        ),
+        pytest.param([PAUSE], "watchdog on B", True, marks=pytest.mark.nightly),
         ([PAUSE, "disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=30s"], "avoided", False),
         (["partition nodes=3", "heal at=20s"], "C avoided", True),
         (["partition nodes=3", "heal at=70s"], "didn't prevent", True),
@@ -441,11 +490,13 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         ),
         (["flap_link node=3 duration=1ns", "heal at=6s"], "recovered", False),
         (["power_loss node=2", "ha_manager node=1 command='crm-command migrate vm:110 pve2' at=20s"], "ignored", True),
-        (["disk_fault node=3 fault=lies", "pause node=3 duration=10s"], "lost power", True),
+        pytest.param(
+            ["disk_fault node=3 fault=lies", "pause node=3 duration=10s"], "lost power", True, marks=pytest.mark.nightly
+        ),
         (["partition nodes=3", "expected_votes node=3 votes=1 at=15s"], "avoided", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
         (["pause node=2 duration=5s at=20s"], "out of the membership", True),
-        (["pause node=3 process=host duration=3min"], "recovered", True),
+        pytest.param(["pause node=3 process=host duration=3min"], "recovered", True, marks=pytest.mark.nightly),
         (["break_watchdog node=3", "pause node=3 process=host duration=3min"], "recovered", False),
     ],
 )
@@ -474,8 +525,8 @@ def test_hanging_write_is_reported_first_and_only_once() -> None:
 _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QDEVICE_GROUP]]
 
 
-@pytest.mark.slow
-@settings(max_examples=60 if IS_NIGHTLY else 2, phases=[Phase.generate])  # Shrinking would take hours.
+@pytest.mark.nightly
+@settings(max_examples=60, phases=[Phase.generate])  # Shrinking would take hours.
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
     node_count = data.draw(st.integers(2, 5), label="nodes")

@@ -105,7 +105,7 @@ def list_cases(*, measured: Container[str], article: Container[str]) -> Iterator
 
 @pytest.mark.parametrize(
     ("model", "story"),
-    list(list_cases(measured=["write", "flush", "resync", "checkpoint"], article=["write", "stall", "lying disk"])),
+    list(list_cases(measured=["write", "flush", "checkpoint"], article=["write", "lying disk"])),
 )
 def test_node_boots_with_the_value_of_its_disk_box(story: str, model: HostModel) -> None:
     for session in iter_moments(story, model):

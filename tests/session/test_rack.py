@@ -153,7 +153,7 @@ def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("picture", [Picture.RING, Picture.RACK])
+@pytest.mark.parametrize("picture", [Picture.RING, pytest.param(Picture.RACK, marks=pytest.mark.nightly)])
 def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture: Picture) -> None:
     tour = start(picture)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -171,7 +171,7 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
 @pytest.mark.parametrize(
     ("node", "keep_qnetd", "root", "loser"),
     [
-        (1, True, "network split", "B"),
+        pytest.param(1, True, "network split", "B", marks=pytest.mark.nightly),
         pytest.param(2, True, "network split", "B", marks=pytest.mark.nightly),
         pytest.param(1, False, "A isolated", "A", marks=pytest.mark.nightly),
         (2, False, "B isolated", "B"),
@@ -236,7 +236,7 @@ def test_healthy_node_names_the_member_that_it_waits_for_and_the_trail_has_both_
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("picture", [Picture.RING, Picture.RACK])
+@pytest.mark.parametrize("picture", [pytest.param(Picture.RING, marks=pytest.mark.nightly), Picture.RACK])
 def test_direct_cause_is_visible_beside_two_broken_guarantees(picture: Picture) -> None:
     tour = start(picture, nodes=2)
     tour.act(do.CutLinks(nodes=(2,)))
@@ -630,7 +630,7 @@ def test_walls_enclose_whole_partitions(nodeids: tuple[int, ...], walls: tuple[t
     assert read_scene(tour).splits == walls
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_narrow_loop_of_a_large_cluster_shows_its_votes() -> None:
     tour = start(Picture.RACK, nodes=16, ha=False)
     tour.act(do.CutLinks(nodes=tuple(range(9, 17))))

@@ -35,6 +35,7 @@ def test_a_fault_that_only_brings_a_fencing_forward_matters():
     assert judge_actions(session, State.FENCED) == {12: False, 15: True}
 
 
+@pytest.mark.nightly
 def test_a_fault_that_prolongs_an_outage_matters():
     session = simulate(90, "pause node=3 process=pve-ha-lrm duration=40s at=15s", "crash_guest node=3 at=16s")
     assert judge_actions(session, State.GUEST_DOWN) == {15: True, 16: True}

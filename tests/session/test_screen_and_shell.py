@@ -40,7 +40,7 @@ FAULTS = (
 """Faults that can have an effect in the default cluster, which has three nodes and HA."""
 
 PHASES = [Phase.explicit, Phase.generate] if IS_NIGHTLY else [Phase.explicit]
-"""CI tries only the explicit examples. Shrinking is too slow for any tier."""
+"""CI tries only the explicit example. Shrinking is too slow for any tier."""
 
 
 @st.composite
@@ -67,12 +67,7 @@ def step_to_last_outcome(options: ClusterOptions) -> Simulation:
     return session
 
 
-@pytest.mark.slow
-@settings(max_examples=30, phases=PHASES)
-@given(faults=draw_faults(), seed=st.integers(1, 20), filesystem=st.sampled_from(["ext4", "zfs"]))
-@example(faults=("loss percent=8",), seed=2, filesystem="ext4")
-@example(faults=("disk_fault node=3 fault=stuck",), seed=1, filesystem="zfs")
-def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...], seed: int, filesystem: str) -> None:
+def check_agreement(faults: tuple[str, ...], seed: int, filesystem: str) -> None:
     options = ClusterOptions(fault=faults, seed=seed, filesystem=(filesystem,))
     shell = finish_first_run(Run(create_simulation(*build_scenario(options))))
 
@@ -83,3 +78,16 @@ def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...],
     assert (fenced, guests_down) == (set(shell.fenced), set(shell.guests_down))
     if len(faults) == 1 and "fault=stuck" in faults[0]:
         assert fenced, "neither run may end before the hung disk has had its effect"
+
+
+@pytest.mark.slow
+@settings(max_examples=30, phases=PHASES)
+@given(faults=draw_faults(), seed=st.integers(1, 20), filesystem=st.sampled_from(["ext4", "zfs"]))
+@example(faults=("loss percent=8",), seed=2, filesystem="ext4")
+def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...], seed: int, filesystem: str) -> None:
+    check_agreement(faults, seed, filesystem)
+
+
+@pytest.mark.nightly
+def test_both_runs_wait_for_the_checkpoint_on_a_hung_zfs_disk() -> None:
+    check_agreement(("disk_fault node=3 fault=stuck",), seed=1, filesystem="zfs")

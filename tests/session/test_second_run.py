@@ -43,7 +43,7 @@ MORE_FENCINGS = [
     # The fault ends shortly before the first checkpoint.
     (["stall_disk node=2 duration=100s at=6min"], {"filesystem": "zfs"}, "pve2"),
 ]
-"""CI follows the backup at 20 s and the lucky timing in other tests of this file."""
+"""CI follows a backup and the lucky timing in other tests of this file."""
 
 
 @pytest.mark.parametrize(
@@ -80,6 +80,7 @@ def test_near_miss_does_not_reassure(at, limit_sweep):
     assert "might be fenced" in outcome.summary.split(". ")[0]
 
 
+@pytest.mark.nightly
 def test_command_reproduces_the_second_run():
     arguments = "run", "--disk", "3=usb-stick", "--fault", f"{BACKUP} at=19s", "--shift", "1s", "--headless", "--json"
     output = json.loads(run_totemviz(*arguments).stdout)
@@ -139,6 +140,7 @@ def test_without_ha_the_second_run_reports_the_hang():
     assert outcome.second_run.states_s["pmxcfs_blocked"]["pve3"] > 30
 
 
+@pytest.mark.nightly
 def test_one_repetition_is_tested_too():
     result = totemviz.repeat(totemviz.simulate(filesystem="zfs", faults=["stall_disk node=3 duration=80s"]), 1)
     assert (result.fenced_runs, result.additional_run.outcomes[0].fenced) == (0, ("pve3",))

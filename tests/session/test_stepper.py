@@ -55,7 +55,7 @@ def check_steps(stepper: Stepper, limit_ns: int = FOREVER_NS, count: int = MAX_S
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "path", mark_all_but(list_demo_paths()[1::3], list_demo_paths(), pytest.mark.nightly), ids=lambda path: path.stem
+    "path", mark_all_but(list_demo_paths()[1::6], list_demo_paths(), pytest.mark.nightly), ids=lambda path: path.stem
 )
 def test_steps_of_a_demo(path: Path) -> None:
     session = Simulation(*load_scenario(path))
