@@ -10,7 +10,7 @@ SINGLE_RUNS = [measurement for measurement in MEASUREMENTS if "median of" not in
 
 @pytest.mark.parametrize(
     "measurement",
-    mark_all_but(SINGLE_RUNS, MEASUREMENTS, pytest.mark.slow),
+    mark_all_but(SINGLE_RUNS, MEASUREMENTS, pytest.mark.nightly),
     ids=lambda measurement: f"{measurement.scenario}: {measurement.quantity}",
 )
 def test_measurement_is_within_tolerance(measurement: Measurement) -> None:
@@ -20,6 +20,6 @@ def test_measurement_is_within_tolerance(measurement: Measurement) -> None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_published_table_is_up_to_date() -> None:
     assert TABLE_PATH.read_text(encoding="utf-8").startswith(format_table()), "run: python -m tests.sim.fidelity"

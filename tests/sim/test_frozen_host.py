@@ -68,7 +68,10 @@ def list_guest_stops(*faults: str) -> list[tuple[str, float]]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", ["set vm:110 --state stopped", "crm-command relocate vm:110 pve2"])
+@pytest.mark.parametrize(
+    "command",
+    ["set vm:110 --state stopped", pytest.param("crm-command relocate vm:110 pve2", marks=pytest.mark.nightly)],
+)
 def test_a_guest_stops_after_the_freeze(command):
     request = f'ha_manager node=1 command="{command}" at=5s'
     ((_, time_s),) = list_guest_stops(request)

@@ -97,7 +97,7 @@ def measured() -> World:
 
 @pytest.mark.parametrize("node", [1, 2, 3])
 @pytest.mark.parametrize("index", range(len(WORKLOADS)), ids=[f"{kind} {size} B" for kind, size in WORKLOADS])
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_measured_model_syncs_as_often_as_the_lab(measured: World, index: int, node: int) -> None:
     begin_ns = seconds(BEGIN_S + index * SPAN_S)
     end_ns = begin_ns + seconds(SPAN_S)
@@ -114,7 +114,7 @@ def test_measured_model_syncs_as_often_as_the_lab(measured: World, index: int, n
     assert written == pytest.approx(LAB_WRITES[index], rel=0.015)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_all_workload_writes_succeed(measured: World) -> None:
     results = [finished.result for _, finished in find_events(measured.timeline, WriteFinished)]
     assert len(results) == 1 + len(WORKLOADS) * WRITES
