@@ -69,7 +69,9 @@ async def test_a_scrolling_view_can_be_freed_while_later_slides_are_drawn():
 @pytest.mark.parametrize(
     ("arguments", "first", "last"),
     [
-        (("--fault", "power_loss node=3"), "Cut the power to C", "VM 130 now runs"),
+        pytest.param(
+            ("--fault", "power_loss node=3"), "Cut the power to C", "VM 130 now runs", marks=pytest.mark.nightly
+        ),
         pytest.param(
             ("--nodes", "5", "--fault", "power_loss node=3"),
             "Cut the power to C",
@@ -107,7 +109,7 @@ def test_the_outcome_of_a_disk_fault_includes_the_second_run(tmp_path: Path):
     assert "nearly full" in read_headlines(html)[-1]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_every_view_has_its_own_picture(tmp_path: Path):
     lecturer = Lecturer()
     lecturer.act(WriteFile(node=1, path="notes.txt", content="some text"))

@@ -190,7 +190,7 @@ def test_all_lab_recordings_match_table() -> None:
     assert [name for name, both in results.items() if format_row(name, *both) not in table] == []
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_node_in_a_cluster_of_two_receives_the_joins_of_its_peer() -> None:
     ring, _ = both_shadowed(list_all_captures()["quorum-device pve2"])
     assert ring.matched == ring.outbound

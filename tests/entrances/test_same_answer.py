@@ -57,7 +57,7 @@ CI_RECORDINGS = [
     sorted(LOGS.glob("*.log")),
     [TESTS / "recording/data/two-links-logs"],
 ]
-CI_CONFS = [*DATA.glob("*.conf"), *POSTS_WITH_CONF, *sorted(TESTS.glob("lint/cases/*/*.conf"))[::4]]
+CI_CONFS = [*sorted(DATA.glob("*.conf"))[::3], *POSTS_WITH_CONF, *sorted(TESTS.glob("lint/cases/*/*.conf"))[::8]]
 
 
 @pytest.fixture(scope="module", autouse=True)

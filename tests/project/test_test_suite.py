@@ -56,7 +56,7 @@ def test_no_module_imports_a_test_module() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workers", ["0", "1"])
+@pytest.mark.parametrize("workers", [pytest.param("0", marks=pytest.mark.nightly), "1"])
 def test_quick_test_over_the_cpu_budget_is_listed_and_passes(workers: str, tmp_path: Path) -> None:
     (tmp_path / "pytest.ini").write_text("[pytest]\ncpu_budget_s = 0.2\nmarkers = slow\n")
     (tmp_path / "test_sample.py").write_text(SAMPLE_TESTS)

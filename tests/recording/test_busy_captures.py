@@ -15,7 +15,6 @@ from hypothesis import strategies as st
 from tests.recording.recordings import DATA, SHIPPED, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
-from tests.tiers import IS_NIGHTLY
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import DatagramSent
 from totemviz.events.message_contents import Purpose
@@ -132,7 +131,7 @@ def iter_steps_that_look_at_every_event(stepper: Stepper) -> Iterator[Step]:
     ("name", "max_presses"),
     [
         ("packet-loss", 120),
-        pytest.param("hung-disk", 60, marks=pytest.mark.slow),
+        pytest.param("hung-disk", 60, marks=pytest.mark.nightly),
         pytest.param("split-udpu", 60, marks=pytest.mark.nightly),
         pytest.param("loss-udpu", 120, marks=pytest.mark.nightly),
     ],
@@ -275,7 +274,7 @@ def test_every_fault_and_every_change_of_members_has_a_step(
 # The ending
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_ending_does_not_mention_a_survived_stall_after_an_outage() -> None:
     ending = read_real_ending("loss-udpu")
     assert "survived" not in ending.text + ending.report_headline
@@ -404,7 +403,7 @@ def test_memberships_of_a_healthy_start_are_not_counted(tmp_path: Path) -> None:
     [
         ("power-loss", 6.9, 0, ()),
         pytest.param("split-udpu", 8.0, 0, (), marks=pytest.mark.slow),
-        pytest.param("loss-udpu", 8.2, 0, (), marks=pytest.mark.slow),
+        pytest.param("loss-udpu", 8.2, 0, (), marks=pytest.mark.nightly),
         pytest.param("disk-stops-token", 6.9, 9.0, (3,), marks=pytest.mark.slow),
     ],
 )
@@ -489,8 +488,8 @@ def draw_faults(draw: st.DrawFn) -> list[str]:
     return faults
 
 
-@pytest.mark.slow
-@settings(max_examples=100 if IS_NIGHTLY else 2)
+@pytest.mark.nightly
+@settings(max_examples=100)
 @given(
     faults=draw_faults(),
     transport=st.sampled_from([Transport.KNET, Transport.UDPU]),

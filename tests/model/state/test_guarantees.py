@@ -136,7 +136,7 @@ DELAYS = st.one_of(
 )
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @settings(max_examples=MAX_EXAMPLES)
 @given(st.lists(DELAYS, min_size=2, max_size=6))
 @example(

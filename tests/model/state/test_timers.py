@@ -59,7 +59,13 @@ def make_faulty_world(model: HostModel) -> World:
     [
         pytest.param(make_busy_world, ALL_TIMERS, 20, id="busy"),
         pytest.param(lambda: make_faulty_world(HostModel.MEASURED), EXACT_TIMERS, 4, id="troubled, measured"),
-        pytest.param(lambda: make_faulty_world(HostModel.ARTICLE), EXACT_TIMERS, 4, id="troubled, article"),
+        pytest.param(
+            lambda: make_faulty_world(HostModel.ARTICLE),
+            EXACT_TIMERS,
+            4,
+            id="troubled, article",
+            marks=pytest.mark.nightly,
+        ),
     ],
 )
 def test_derived_deadlines_match_daemons(world, names, least):

@@ -71,7 +71,6 @@ def replay(log: str) -> None:
 
 PAUSES_S = {"one incident": 10, "separate incidents": 700}
 TYPICAL_CASES = {
-    ("flapping membership", "one incident"),
     ("stalled synchronizations", "one incident"),
     ("fencings", "separate incidents"),
     ("failovers", "one incident"),

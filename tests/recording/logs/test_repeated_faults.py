@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from tests.explain.reading import open_logs
 from tests.recording.timelines import collect_spans
+from tests.tiers import mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import Part, State, Status
 from totemviz.explain.incidents import RecordedIncidents
@@ -88,6 +89,8 @@ RUNS = {
     ),
 }
 """The number of nodes, the faults, and the duration of runs that have exposed a false report."""
+
+NIGHTLY_RUNS = {"long outages", "a flapping link", "corosync restarts during an outage"}
 
 FAULTS = (
     "fail_switch duration={duration_s}s",
@@ -222,6 +225,6 @@ def test_report_overstates_no_wait_and_omits_no_fenced_node(faults: list[str]) -
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "faults", "duration_s"), RUNS.values(), ids=RUNS)
-def test_report_on_a_known_hard_run_is_true(nodes: int, faults: list[str], duration_s: int) -> None:
-    assert any(iter_reported_waits(check_report(nodes, faults, duration_s)))
+@pytest.mark.parametrize("name", mark_all_but(RUNS.keys() - NIGHTLY_RUNS, RUNS, pytest.mark.nightly))
+def test_report_on_a_known_hard_run_is_true(name: str) -> None:
+    assert any(iter_reported_waits(check_report(*RUNS[name])))

@@ -47,7 +47,7 @@ RUNS = [
     pytest.param(3, "partition nodes=3 at=20s; heal at=32s", 40, State.NO_QUORUM),
     pytest.param(3, "partition nodes=3 at=20s", 170, State.FENCED, marks=slow),
     pytest.param(3, "power_loss node=2 at=20s; restart node=2 at=40s", 90, State.REMOVED, marks=nightly),
-    pytest.param(3, "pause node=2 duration=12s at=20s", 45, State.COROSYNC_PAUSED, marks=slow),
+    pytest.param(3, "pause node=2 duration=12s at=20s", 45, State.COROSYNC_PAUSED, marks=nightly),
     pytest.param(3, "shutdown node=2 reboot=true at=20s", 110, State.SHUTTING_DOWN, marks=nightly),
     pytest.param(3, "kill node=3 process=pve-ha-lrm at=20s", 50, State.HA_DIED, marks=nightly),
     pytest.param(4, "partition nodes=3,4 at=20s; heal at=40s", 60, State.SEPARATED, marks=nightly),
