@@ -32,7 +32,7 @@ def test_conformance_page_has_the_totals_and_mismatches_of_all_captures() -> Non
 
 @pytest.mark.nightly
 def test_results_of_the_example_recordings_are_current() -> None:
-    """In CI, `tests/sim/test_real_and_simulated.py` checks the same simulations."""
+    """In CI, `tests/sim/test_real_and_simulated.py` checks some of the same simulations."""
     results = real_and_simulated.RESULTS_PATH.read_text(encoding="utf-8")
     assert results == real_and_simulated.format_results(), "run: python -m tests.update_golden real-and-simulated"
 
