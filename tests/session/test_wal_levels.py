@@ -75,7 +75,7 @@ def test_only_an_exact_level_can_be_lower_than_the_current_one(exact, expected_p
     assert run.outcome().without_pmxcfs == ()
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_each_example_reproduces_its_run(monkeypatch):
     monkeypatch.setattr(second_run, "plan_second_run", lambda _: None)  # It belongs to no group.
     fault = "stall_disk node=2 duration=3min at=30s"
