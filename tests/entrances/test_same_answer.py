@@ -94,7 +94,7 @@ def analyze(*paths):
 
 
 def get_headline(result):
-    heading = re.match("<h2>(.*?)</h2>", result["html"])[1]
+    heading = re.match("<h2>(.*?)</h2>", result["headline"])[1]
     return html.unescape(re.sub("</?code>", "`", heading)).replace("<br>", "\n")
 
 
@@ -130,13 +130,12 @@ def test_recording_gets_one_answer(paths):
     ] == replayed.stderr.splitlines()
 
     result = analyze(*paths)
-    has_capture = any(paths[0].glob("*.pcap*"))
-    if has_capture:
-        assert result == {"openInSimulator": True}
+    assert result["post"][0].startswith(run_totemviz("explain", *paths, "--markdown").stdout)
+    assert result["hasCapture"] is any(paths[0].glob("*.pcap*"))
+    if result["hasCapture"]:
         assert json.loads(run_totemviz(*paths, "--json").stdout)["outcome"] == json.loads(replayed.stdout)["outcome"]
     else:
         assert run_totemviz(*paths, "--json").stdout == explained.stdout
-        assert result["post"][0].startswith(run_totemviz("explain", *paths, "--markdown").stdout)
 
 
 @pytest.mark.slow
@@ -150,7 +149,7 @@ def test_configuration_gets_one_answer(path):
     if linted.stdout:
         assert analyzed["post"][0].startswith(linted.stdout)
     else:
-        assert linted.stderr == f"totemviz: {analyzed['error']}\n"
+        assert linted.stderr == f"totemviz: {analyzed.get('error') or get_headline(analyzed)}\n"
 
     simulated = run_totemviz("run", "--conf", path, "--headless", "--for", "1ms")
     if simulated.returncode == 0:
@@ -179,9 +178,8 @@ def test_stray_line_is_reported_with_its_number(name, line_number, exit_code):
         result = run_totemviz(*command, path)
         assert result.returncode == exit_code, command
         assert place.search(result.stdout + result.stderr), command
-    result = analyze(path)
-    assert place.search(result.get("html") or result["error"])
-    assert place.search(analyze(LOGS / "pve1.log", path)["html"])
+    for result in analyze(path), analyze(LOGS / "pve1.log", path):
+        assert place.search(result["headline"] + result.get("details", ""))
     with pytest.warns(UserWarning, match=place):
         totemviz.load(LOGS / "pve1.log", path)
 
@@ -217,7 +215,7 @@ def test_no_configuration_is_ignored_silently(tmp_path):
 
     conf = open_own_files(str(tmp_path)).conf
     assert conf.config_version == 4
-    assert [warning.partition(":")[0] for warning in conf.warnings] == [str(tmp_path / "a.conf")]
+    assert [warning.file for warning in conf.warnings] == [str(tmp_path / "a.conf")]
     with pytest.warns(UserWarning, match=r"a\.conf: .* wasn't used"):
         totemviz.load(LOGS / "pve1.log", tmp_path)
 
