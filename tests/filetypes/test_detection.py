@@ -98,3 +98,15 @@ def test_log_without_a_byte_order_mark_is_damage_in_a_directory(tmp_path):
     with InputOpener() as opener:
         [warning] = opener.open_inputs([str(tmp_path)]).warnings
     assert (warning.file, warning.is_damage) == (str(tmp_path / "pve2.log"), True)
+
+
+@pytest.mark.parametrize(
+    ("name", "text"), [("resolv.conf", "\n"), ("vars.yml", "cluster_name: a\nexpected_votes: 3\nring0_addr: b\n")]
+)
+def test_configuration_of_another_program_is_skipped_in_a_directory(name, text, tmp_path):
+    (tmp_path / "corosync.conf").write_text(CONF, encoding="utf-8")
+    (tmp_path / name).write_text(text, encoding="utf-8")
+    with InputOpener() as opener:
+        inputs = opener.open_inputs([str(tmp_path)])
+        assert not lint_inputs(inputs).has_errors
+        assert [source.name for source in inputs.conf_texts] == [str(tmp_path / "corosync.conf")]

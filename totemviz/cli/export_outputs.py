@@ -84,9 +84,6 @@ def export_recording(
 
     if images.compare and example is None:
         raise UserError("--compare needs a simulation or an example recording. Use --example, or remove --compare.")
-    reads_pipe = any(source.size == 0 for source in inputs.sources[FileType.CAPTURE])  # A pipe has no size.
-    if request.pcap is not None and reads_pipe:
-        raise UserError("--pcap can't read from a pipe, because it reads its input twice. Save the capture to a file.")
     with show_read_progress(inputs):
         timeline = inputs.timeline
     first_event_body = timeline[0].body

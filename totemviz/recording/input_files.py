@@ -160,9 +160,9 @@ class InputOpener(ExitStack):
                     error = member_error
                     message = "The file can't be read, so it was skipped. To see why, pass it to totemviz by itself."
                     warnings.append(InputWarning(source.name, message))
-        # Notes that only quote log lines are kept if there is nothing else.
+        # Files that only resemble a log or a corosync.conf are kept if there is nothing else.
         recognized = [file for file in files if file.type is not FileType.TEXT]
-        kept = [file for file in recognized if not _is_note(file)] or recognized
+        kept = [file for file in recognized if not _is_doubtful(file)] or recognized
         if not kept:
             raise error
         unrelated += (source for _, source in set(files) - set(kept))
@@ -197,7 +197,7 @@ def load_conf(name: str | Path) -> CorosyncConf:
 def _iter_members(archive: InputSource) -> Iterator[tuple[str, int, IO[bytes]]]:
     """Iterate over the (name, size in bytes, content) of the regular files in an archive that aren't empty."""
     if archive.first_block.startswith(_ZIP_MAGIC):
-        is_pipe = not archive.size
+        is_pipe = not archive.file.seekable()
         seekable = BytesIO(archive.file.read(MAX_SMALL_FILE_BYTES)) if is_pipe else archive.file
         zip_file = zipfile.ZipFile(seekable)
         for zip_member in zip_file.infolist():
@@ -221,8 +221,12 @@ def _select_confs(files: list[_File]) -> list[InputSource]:
     raise UserError(file_type.format_mismatch(source.name))
 
 
-def _is_note(file: _File) -> bool:
-    return file.type is FileType.LOG and is_mostly_prose(file.source.first_block)
+def _is_doubtful(file: _File) -> bool:
+    """Return whether a file might be a note that quotes log lines, or the configuration of another program."""
+    start = file.source.first_block
+    if file.type is FileType.CONF:
+        return "corosync" not in Path(file.source.name).name.lower() and not CONF_SECTION.search(decode_text(start))
+    return file.type is FileType.LOG and is_mostly_prose(start)
 
 
 def _describe_skipped_files(sources: list[InputSource]) -> str:
