@@ -17,11 +17,11 @@ from typing import Any, TextIO
 _CONTROL_CHARS = r"\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff"
 """C0 and C1 controls, DEL, line separators, and surrogates (which can't be encoded)."""
 
-_BIDI_CONTROLS = r"\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"
+BIDI_CONTROLS = r"\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"
 """The characters with Unicode's property Bidi_Control, which can reorder text."""
 
-_UNSAFE = re.compile(f"[{_CONTROL_CHARS}{_BIDI_CONTROLS}]")
-_UNSAFE_IN_MULTILINE = re.compile(f"(?![\t\n])[{_CONTROL_CHARS}{_BIDI_CONTROLS}]")
+_UNSAFE = re.compile(f"[{_CONTROL_CHARS}{BIDI_CONTROLS}]")
+_UNSAFE_IN_MULTILINE = re.compile(f"(?![\t\n])[{_CONTROL_CHARS}{BIDI_CONTROLS}]")
 
 _PASTE_DEBRIS = re.compile(r"[\xad\u200b\ufeff]")
 """Matches the line-breaking hints of web pages and a byte order mark, which would spoil a pasted path or value."""

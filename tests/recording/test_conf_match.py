@@ -104,3 +104,15 @@ def test_configuration_that_the_capture_contradicts_only_adds_a_warning(logs, co
     report = explain(logs, conf, has_capture=True)
     assert len(report["warnings"]) == 1
     assert {**report, "warnings": ()} == explain(logs, None, has_capture=True)
+
+
+def test_names_that_no_log_confirms_get_a_warning():
+    log = "Dec 25 18:57:50 notice  [QUORUM] Members[2]: 1 2\n"
+    assert "The logs name no node" in str(explain((log,), FOREIGN_CONF))
+    assert "The logs name no node" not in str(explain(LOGS, CONF))
+
+
+def test_truncated_list_of_pmxcfs_contradicts_no_id():
+    members = "pmxcfs[1003]: [dcdb] notice: members: 1/1003, 2/1003, 3/1003"
+    log = make_log({0: members, 1: members[:-2]}, "pve3")
+    assert not [warning for warning in explain((log,), CONF)["warnings"] if warning.startswith("corosync.conf")]

@@ -12,6 +12,7 @@ from totemviz.fileio.input_streams import InputWarning
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.node_ids import collect_mentioned_ids, contradicts_id, find_configured_node, is_address
+from totemviz.recording.packets.pcapng import get_placeholder_address
 
 
 def compare_with_logs(conf: CorosyncConf, logs: Logs) -> InputWarning | None:
@@ -25,6 +26,15 @@ def compare_with_capture(conf: CorosyncConf, addresses: Mapping[int, Collection[
     `addresses` has the IP addresses that the capture shows, by node ID.
     """
     return _make_warning(conf, "capture", next(_iter_capture_differences(conf, addresses), ""))
+
+
+def warn_if_unconfirmed(conf: CorosyncConf, logs: Logs) -> InputWarning | None:
+    """Return a warning if the logs have lines of nodes, but no name that shows that the file belongs to them."""
+    hosts = {line.host for line in logs.iter_lines() if line.program in (COROSYNC, *PMXCFS_AND_HA)}
+    if not hosts or _collect_node_names(logs) or any(find_configured_node(conf, host) for host in hosts):
+        return None
+    message = "The logs name no node, so the names come from this file. Check that it belongs to the same cluster."
+    return InputWarning(conf.path, message, is_damage=False)
 
 
 def _make_warning(conf: CorosyncConf, evidence: str, difference: str) -> InputWarning | None:
@@ -57,7 +67,8 @@ def _iter_capture_differences(conf: CorosyncConf, addresses: Mapping[int, Collec
     yield from _iter_unknown_ids(conf, addresses)
     for node in conf.nodes:
         captured = addresses.get(node.nodeid)
-        if not captured or node.nodeid_generated or not all(map(is_address, node.addresses)):
+        is_exported = captured == {get_placeholder_address(node.nodeid)}  # `export --pcap` makes up the addresses.
+        if not captured or is_exported or node.nodeid_generated or not all(map(is_address, node.addresses)):
             continue
         if set(map(ip_address, node.addresses)).isdisjoint(map(ip_address, captured)):
             yield f"It gives node {node.nodeid} the address {node.addresses[0]}, but the capture shows {min(captured)}."

@@ -16,7 +16,7 @@ from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump, parse
 from totemviz.protocols.corosync.conf_parser import ConfWarning
 from totemviz.recording.capture_loader import Recording, load_recording
-from totemviz.recording.conf_match import compare_with_logs
+from totemviz.recording.conf_match import compare_with_logs, warn_if_unconfirmed
 from totemviz.recording.logs.hosts import Logs, read_logs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.recording.merge import MergedRecording, merge_sources
@@ -100,10 +100,12 @@ class Inputs:
     @cached_property
     def matching_conf(self) -> CorosyncConf | None:
         """The corosync.conf, unless the logs show other nodes. The file then gets a warning."""
-        if self.conf is not None and (warning := compare_with_logs(self.conf, self.logs)):
-            self.sources[FileType.CONF][0].warnings.append(warning)
+        if self.conf is None:
             return None
-        return self.conf
+        mismatch = compare_with_logs(self.conf, self.logs)
+        if warning := mismatch or warn_if_unconfirmed(self.conf, self.logs):
+            self.sources[FileType.CONF][0].warnings.append(warning)
+        return None if mismatch else self.conf
 
     @cached_property
     def keys(self) -> Keyring | None:

@@ -87,4 +87,4 @@ def test_terminal_that_breaks_after_an_equals_sign_is_no_mail():
 
 def test_a_log_line_keeps_its_joiners():
     text = "pvedaemon[1]: می\u200cخواهم 👩\u200d💻"
-    assert clean_line(f"\u200b{text}\u202e") == text
+    assert clean_line(f"\u200b{text}\u202e".replace("pve", "pve\u200c")) == text

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from totemviz.errors import UserError
 from totemviz.fileio.input_limits import InputLimitError, limit_filler
 from totemviz.fileio.input_streams import DecompressionError, InputSource
+from totemviz.sanitize import BIDI_CONTROLS
 
 JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
 """The command that exports all boots and programs, with the year, time zone, and microseconds.
@@ -34,7 +35,8 @@ _MAX_BINARY_FIELD_BYTES = 1 << 30
 
 _CONTROL_SEQUENCES = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|.)?"
-    r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff]"
+    rf"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b\u2060\ufeff{BIDI_CONTROLS}]"
+    r"|(?<![^ -~])[\u200c\u200d]"  # A joiner has a meaning only after an emoji or a letter of another script.
 )
 """Terminal escape sequences, control characters, and invisible Unicode characters."""
 _QUOTE_MARKERS = " \t>|│*•`…"

@@ -78,7 +78,10 @@ def collect_mentioned_ids(logs: Logs) -> set[int]:
 
 def contradicts_id(lines: list[LogLine], nodeid: int) -> bool:
     """Return whether the log of a host shows that the host doesn't have this node ID."""
-    is_missing_from_own_list = any(ids and nodeid not in ids for ids in map(_find_own_ids, lines))
+    corosync_lists = (_find_own_ids(line) for line in lines if line.event is not LogEvent.PMXCFS_MEMBERS)
+    # The lists of pmxcfs have no count that would reveal a truncated line, so one list that agrees is enough.
+    pmxcfs_ids = set().union(*(_find_own_ids(line) for line in lines if line.event is LogEvent.PMXCFS_MEMBERS))
+    is_missing_from_own_list = any(ids and nodeid not in ids for ids in (*corosync_lists, pmxcfs_ids))
     return is_missing_from_own_list or any(nodeid in _list_other_nodes(line) for line in lines)
 
 

@@ -137,10 +137,12 @@ def _encode_copies(sent: Event, targets: list[int], unix_time_ns: int) -> Iterat
         return
     data = sent.body.data
     comment = describe_totem_message(data)
-    source = _get_node_address(sent.node)
+    source = get_placeholder_address(sent.node)
     for target in targets:
         if target != sent.node:
-            yield encode_packet_block(unix_time_ns, source, _get_node_address(target), (PORT, PORT), data, comment)
+            yield encode_packet_block(
+                unix_time_ns, source, get_placeholder_address(target), (PORT, PORT), data, comment
+            )
 
 
 def describe_totem_message(message: bytes) -> str:
@@ -158,7 +160,7 @@ def describe_totem_message(message: bytes) -> str:
     return "\n".join(lines)
 
 
-def _get_node_address(node: int) -> str:
+def get_placeholder_address(node: int) -> str:
     """Return the IPv4 address to use for a node ID.
 
     An ID of more than 24 bits is itself an address, because corosync derived the ID from it.
