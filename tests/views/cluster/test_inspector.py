@@ -9,6 +9,7 @@ from rich.cells import cell_len
 from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster import situations
+from tests.views.cluster.inspecting import get_context, inspect, lose_a_message, step_to
 from tests.views.cluster.situations import at, render, simulate
 from totemviz.events import events as ev
 from totemviz.examples.recordings import find_recording
@@ -18,44 +19,17 @@ from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem import wire
 from totemviz.session.actions import apply_actions_job, show_actions
-from totemviz.session.stepper import MoveResult, Stepper
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.pages.details.packet_page import PacketPage, dissect_packet, find_packet
 from totemviz.views.cluster.inspector.picture import Inspector, place_inspector
 from totemviz.views.cluster.rack.layout import lay_out_rack
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
-from totemviz.views.drawing.context import RenderContext
 
 RING = PICTURE_LAYERS[Picture.RING]
 RACK = PICTURE_LAYERS[Picture.RACK]
 A, B, C, D = 1, 2, 3, 4
-
-
-def step_to(stepper: Stepper, pattern: str) -> Stepper:
-    """Step until the headline matches."""
-    for _ in range(400):
-        assert stepper.forward() is MoveResult.STEP
-        if re.search(pattern, " ".join(stepper.headline)):
-            return stepper
-    raise AssertionError(f"no headline matches {pattern!r}")
-
-
-def get_context(stepper: Stepper, selected: int = 0, *, is_open: bool = True) -> RenderContext:
-    session = stepper.session
-    return RenderContext(session, session.cursor_time_ns, selected, latest_step=stepper.step, shows_inspector=is_open)
-
-
-def inspect(stepper: Stepper, selected: int = 0, size: tuple[int, int] = (64, 33)) -> str:
-    """Return the inspector's text, with single spaces."""
-    canvas = Inspector(build_scene(get_context(stepper, selected), stepper.layers), *size).draw()
-    return "\n".join(" ".join(canvas.get_text(y).split()) for y in range(canvas.height))
-
-
-def lose_a_message(*faults: object, nodes: int = 3) -> Stepper:
-    return Stepper(
-        simulate(3, do.DropMessage(at=at(3), target=B), do.SendMessage(at=at(3.0001), node=C), *faults, nodes=nodes)
-    )
 
 
 def isolate(nodeid: int, nodes: int) -> Stepper:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.views.cluster.test_inspector import inspect, lose_a_message, step_to
+from tests.views.cluster.inspecting import inspect, lose_a_message, step_to
 
 PHONE_SIZES = (50, 8), (50, 11), (50, 14), (54, 17)
 
