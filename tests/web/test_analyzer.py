@@ -176,6 +176,9 @@ def test_report_survives_a_capture_the_example_and_every_way_back(user: BrowserU
     expect_text(user, "#chosen li", ["pve1.log", "pve2.log", "pve1.pcap.gz", "authkey"])
     assert page.url.endswith("/analyze.html")
     assert not [value for value in page.evaluate("Object.values(localStorage)") if len(value) > 100]
+    stored = page.evaluate("Object.values(sessionStorage).map(JSON.parse).filter(value => value.files)")
+    assert {"pve1.log", "pve1.pcap.gz"} <= {each["name"] for each in stored}
+    assert "authkey" not in {each["name"] for each in stored}
 
 
 def test_files_that_are_too_large_to_keep_are_reported_after_a_reload(user: BrowserUser) -> None:

@@ -1,6 +1,7 @@
 """What the log analyzer offers for captures, configurations, and saved runs. `test_analyzer.py` uses a browser."""
 
 import json
+import shutil
 from pathlib import Path
 
 import pytest
@@ -60,3 +61,10 @@ def test_bad_line_of_a_configuration_is_quoted_and_the_simulator_is_not_offered(
 def test_timeline_has_both_color_schemes() -> None:
     charts = analyze(LOG)["charts"]
     assert charts["dark"] != charts["light"]
+
+
+def test_no_input_with_a_key_is_offered_for_storage(tmp_path):
+    directory = find_recording("hung-disk").directory
+    archive = shutil.make_archive(tmp_path / "keys", "tar", directory, "authkey")
+    log = directory / "pve3.log"
+    assert analyze(log, directory / "authkey", archive)["keylessNames"] == [str(log)]

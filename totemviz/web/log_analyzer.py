@@ -58,20 +58,33 @@ def analyze_files(names: list[str], added_names: Sequence[str] = ()) -> str:
     - `canSimulate`, `hasCapture`, and `needsKey` describe the inputs.
     - `isForSimulator` is true if there is no report, because the input is a saved run, for example. If the visitor has
       just added the inputs in `added_names`, they alone decide this.
+
+    In both cases, `keylessNames` lists the inputs that are known to contain no key, so that the page can store them.
     """
+    with InputOpener() as opener:
+        try:
+            result = _analyze(opener, names, added_names)
+        except UserError as error:
+            result = {"error": str(error)}
+        except OSError as error:
+            result = {"error": f"{error.filename}: {error.strerror}"}
+        return json.dumps(result | {"keylessNames": [name for name in names if _is_keyless(opener, name)]})
+
+
+def _analyze(opener: InputOpener, names: list[str], added_names: Sequence[str]) -> dict[str, Any]:
+    file_type = opener.open_inputs(added_names or names).primary_type
+    if file_type in _SIMULATOR_TYPES:
+        headline = _render_heading(f"This is {file_type.description}.")
+        return {"headline": headline, "canSimulate": True, "isForSimulator": True}
+    inputs = opener.open_inputs(names)
+    return _analyze_confs(inputs) if inputs.primary_type is FileType.CONF else _analyze_recording(inputs)
+
+
+def _is_keyless(opener: InputOpener, name: str) -> bool:
     try:
-        with InputOpener() as opener:
-            file_type = opener.open_inputs(added_names or names).primary_type
-            if file_type in _SIMULATOR_TYPES:
-                headline = _render_heading(f"This is {file_type.description}.")
-                return json.dumps({"headline": headline, "canSimulate": True, "isForSimulator": True})
-            inputs = opener.open_inputs(names)
-            analyze = _analyze_confs if inputs.primary_type is FileType.CONF else _analyze_recording
-            return json.dumps(analyze(inputs))
-    except UserError as error:
-        return json.dumps({"error": str(error)})
-    except OSError as error:
-        return json.dumps({"error": f"{error.filename}: {error.strerror}"})
+        return not opener.open_inputs([name]).sources[FileType.KEY]
+    except UserError, OSError:
+        return False
 
 
 def render_shared_timeline_picture(encoded: str) -> str:

@@ -55,7 +55,9 @@ async function showOwnReport(options) {
     const inputs = listInputs();
     shownKey = listIds(inputs);
     if (!inputs.length && !analyzer) return {};
-    return (await loadAnalyzer()).analyze(inputs, openInSimulator, options);
+    const result = await (await loadAnalyzer()).analyze(inputs, openInSimulator, options);
+    tab.storeInputs(inputs.filter(({ name }) => result.keylessNames?.includes(name)));
+    return result;
 }
 
 /** Keep the inputs after a change, and analyze them. What the address has named until now stays in the history. */
@@ -94,6 +96,7 @@ export async function addFiles(items, { isFromSimulator }) {
 async function readTextArea() {
     if (pasted) tab.forgetInput(pasted);
     pasted = textArea.value.trim() ? makeTextInput(textArea.value, chosen) : undefined;
+    if (pasted) tab.storeInputs([pasted], listInputs()); // A key is binary, so this needn't wait for the analysis.
     const { isForSimulator } = await applyChange();
     if (isForSimulator) openInSimulator(listInputs());
 }
@@ -126,6 +129,7 @@ async function showOtherReport(hash, sharedChart) {
     clearStatus();
     // The example is from another cluster, so it is never combined with the user's inputs.
     const example = makeInput("example.log", await readItem(new File([log], "example.log")), []);
+    tab.storeInputs([example]);
     await loadAnalyzer();
     if (shownKey === hash) analyzer.analyze([example], openInSimulator, { goBack });
 }

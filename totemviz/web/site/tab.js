@@ -13,6 +13,7 @@ const MAX_INPUT_BYTES = 200e6; // Larger inputs won't fit even if they compress 
 
 const unstored = new Map(); // The values that the storage has refused, which last until the page is left.
 const loadedInputs = new Map();
+const offeredIds = new Set(); // The inputs that have been offered to the storage, which needn't be packed again.
 
 export const createId = () => crypto.getRandomValues(new BigUint64Array(1))[0].toString(36);
 
@@ -79,11 +80,20 @@ const mapContents = async (input, convert) => ({
     files: await Promise.all(input.files.map(async file => ({ ...file, content: await convert(file.content) }))),
 });
 
-/** Start to store the inputs from inputs.js that are new, and return the { id, name } of each for a record. */
+/** Keep inputs from inputs.js until the page is left, and return the { id, name } of each for a record. */
 export function keepInputs(inputs) {
-    const neededIds = inputs.map(input => (input.id ??= createId()));
-    for (const input of inputs.filter(({ id }) => !loadedInputs.has(id))) {
-        loadedInputs.set(input.id, input);
+    for (const input of inputs) loadedInputs.set((input.id ??= createId()), input);
+    return inputs.map(({ id, name }) => ({ id, name }));
+}
+
+/**
+ * Start to store inputs, so that they outlast the page. They must contain no key, because a browser can write them to disk.
+ * To make room, this can remove the stored inputs that aren't among the `needed` ones.
+ */
+export function storeInputs(inputs, needed = inputs) {
+    const neededIds = keepInputs(needed).map(({ id }) => id);
+    for (const input of inputs.filter(({ id }) => !offeredIds.has(id))) {
+        offeredIds.add(input.id);
         if (input.files.reduce((sum, file) => sum + file.content.byteLength, 0) > MAX_INPUT_BYTES) continue;
         mapContents(input, pack).then(packed => {
             const isForgotten = !loadedInputs.has(input.id);
@@ -91,7 +101,6 @@ export function keepInputs(inputs) {
             write("inputs", [...(read("inputs") ?? []), input.id], neededIds);
         });
     }
-    return inputs.map(({ id, name }) => ({ id, name }));
 }
 
 export function forgetInput({ id }) {
@@ -99,9 +108,12 @@ export function forgetInput({ id }) {
     store(INPUT_PREFIX + id, undefined);
 }
 
-/** Return the input that a record refers to, or undefined if it was too large to keep, or has been removed. */
+/** Return the input that a record refers to, or undefined if it wasn't stored, or has been removed. */
 export async function loadInput({ id }) {
     const packed = loadedInputs.has(id) ? undefined : read(INPUT_PREFIX + id);
-    if (packed) loadedInputs.set(id, await mapContents(packed, unpack));
+    if (packed) {
+        offeredIds.add(id);
+        loadedInputs.set(id, await mapContents(packed, unpack));
+    }
     return loadedInputs.get(id);
 }
