@@ -72,7 +72,8 @@ def test_other_spelling_of_the_names_changes_nothing(name):
 
 def test_configuration_without_names_adds_no_node():
     inputs = open_recording(LOGS, re.sub(r"name: pve\d", "", CONF))
-    assert (list_names(inputs), inputs.warnings) == (["pve1", "pve2", "pve3"], [])
+    assert list_names(inputs) == ["pve1", "pve2", "pve3"]
+    assert [warning.is_damage for warning in inputs.warnings] == [False]
 
 
 def test_nodes_without_a_log_get_their_names():
@@ -108,8 +109,9 @@ def test_configuration_that_the_capture_contradicts_only_adds_a_warning(logs, co
 
 def test_names_that_no_log_confirms_get_a_warning():
     log = "Dec 25 18:57:50 notice  [QUORUM] Members[2]: 1 2\n"
-    assert "The logs name no node" in str(explain((log,), FOREIGN_CONF))
-    assert "The logs name no node" not in str(explain(LOGS, CONF))
+    assert "None of this file" in str(explain((log,), FOREIGN_CONF))
+    assert "None of this file" in str(explain(LOGS, re.sub(r" name: \w+", "", CONF)))
+    assert "None of this file" not in str(explain(LOGS, CONF))
 
 
 def test_truncated_list_of_pmxcfs_contradicts_no_id():

@@ -14,7 +14,7 @@ MAX_HIGHLY_COMPRESSED_BYTES = 128 << 20
 MAX_BZIP2_BYTES = 64 << 20
 """The limit for data that is compressed with bzip2, which would take minutes to reach `MAX_INPUT_BYTES`."""
 
-MAX_FILLER_LINES = 50_000
+MAX_FILLER_LINES = 200_000
 MAX_FILLER_CHARS = 16 << 20
 """The longest run of filler, which is text without a log message or an event."""
 

@@ -31,9 +31,9 @@ def compare_with_capture(conf: CorosyncConf, addresses: Mapping[int, Collection[
 def warn_if_unconfirmed(conf: CorosyncConf, logs: Logs) -> InputWarning | None:
     """Return a warning if the logs have lines of nodes, but no name that shows that the file belongs to them."""
     hosts = {line.host for line in logs.iter_lines() if line.program in (COROSYNC, *PMXCFS_AND_HA)}
-    if not hosts or _collect_node_names(logs) or any(find_configured_node(conf, host) for host in hosts):
+    if not hosts or any(find_configured_node(conf, host) for host in hosts | _collect_node_names(logs)):
         return None
-    message = "The logs name no node, so the names come from this file. Check that it belongs to the same cluster."
+    message = "None of this file's node names is in the logs. Check that the file belongs to the same cluster."
     return InputWarning(conf.path, message, is_damage=False)
 
 
