@@ -185,7 +185,8 @@ def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserU
     user.run_command("simulate my cluster")
     user.wait_for_text("Nodes (up to")
     user.press("5", "Enter")
-    user.wait_for_text("pve5")
+    user.wait_for_text("5 nodes ▾")
+    user.wait_for_text("receives the token")  # Keys are ignored while the cluster boots.
     user.press("x", "Enter")
     user.wait_for_text("Action: cut the power")
     page.goto("#play")
@@ -261,6 +262,7 @@ def test_bad_link_opens_a_menu_with_a_message(user: BrowserUser) -> None:
     user.check_accessibility()
     page.click("#menu >> text=Step through the token")
     page.wait_for_selector("#status:empty", state="attached")
+    user.wait_for_text("receives the token")
     check_chosen_theme_stays_until_the_switch_replaces_it(user)
 
 
