@@ -147,8 +147,8 @@ class DiskVfs(apsw.VFS):
     def xFullPathname(self, name: str) -> str:
         return name
 
-    def xGetLastError(self) -> tuple[int, str | None]:
-        return 0, None
+    def xGetLastError(self) -> tuple[int, str]:
+        return 0, ""
 
     def xRandomness(self, numbytes: int) -> bytes:
         return bytes(numbytes)
