@@ -155,6 +155,7 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     wait_for_screen(user, "REAL LOGS")
     user.press("Escape")
     move(user, "ArrowRight")
+    wait_for_headline(user, "has expired")  # Closing the report has changed the headline too.
     check_reload("#file")
 
     saved_run = tmp_path / "run.toml"
