@@ -90,14 +90,3 @@ def test_what_if_keeps_the_actions_of_the_same_instant(omitted):
     assert [(event.body.action, event.node) for event in shown] == [(each.action_name, each.node) for each in actions]
     assert [event.id for event in shown] == [action.after_event + 1 for action in session.world.applied]
     assert not session.world.has_diverged
-
-
-def test_what_if_is_refused_if_a_later_action_picked_one_packet_of_this_run():
-    session = started()
-    session.intervene(do.SendMessage(node=1))
-    while not (packets := session.world.find_packets_in_flight(0, 0, "orf_token")):
-        session.world.step()
-    session.seek_to_simulated_end()
-    session.intervene(do.DropPacket(sent_event=packets[0].sent, kind="orf_token"))
-    with pytest.raises(ValueError, match="the later action “drop"):
-        run_job(what_if_job(session, session.world.applied[0].after_event + 1))

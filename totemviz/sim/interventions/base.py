@@ -179,11 +179,6 @@ class Intervention(
         return False
 
     @property
-    def refers_to_event(self) -> bool:
-        """Whether the intervention names its target by an event ID, which is valid only in an identical run."""
-        return False
-
-    @property
     def affects_fsync(self) -> bool:
         """Whether the intervention changes how an fsync behaves on the disk of its `node`. See `disks.DiskFault`.
 

@@ -353,10 +353,6 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     target: int = 0
     kind: str = ""
 
-    @property
-    def refers_to_event(self) -> bool:
-        return bool(self.sent_event)
-
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return _explain_missing_packets(plan)
 
