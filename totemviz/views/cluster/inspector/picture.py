@@ -66,7 +66,7 @@ class Inspector:
         nodeid, visit, packet = self._subject
         fits_both = sheet.free_rows >= _BRIEF_TOKEN_HEIGHT + _MESSAGE_HEIGHT
         # The token comes first, so that it stays in the same place between steps.
-        if visit is not None and (packet is None or fits_both or self._is_in_progress(visit)):
+        if visit is not None and (packet is None or fits_both or self._has_just_changed_token(visit)):
             self._draw_visit(visit, precedes_message=packet is not None)
         if packet is not None:
             self._draw_packet(packet)
@@ -88,6 +88,11 @@ class Inspector:
     def _is_in_progress(self, visit: TokenVisit) -> bool:
         token = self._ring.token
         return token is not None and token.motion is TokenMotion.VISITING and token.node == visit.node
+
+    def _has_just_changed_token(self, visit: TokenVisit) -> bool:
+        fields = token_visit.read_visit(self._state, self._scene.timeline, visit)
+        names = token_visit.FIELDS_BY_STAGE[visit.stage - 1]
+        return self._is_in_progress(visit) and any(fields[name].has_changed for name in names if name in fields)
 
     def _draw_visit(self, visit: TokenVisit, *, precedes_message: bool) -> None:
         """Draw the token, followed by its notes, or else by enough free rows for a message."""
