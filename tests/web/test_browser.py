@@ -464,7 +464,7 @@ def check_puzzle_on_a_phone(user: BrowserUser) -> None:
     user.check_accessibility()
     for caption in ("delay", "deliver", "deliver all", "see the result", "share"):
         tap(caption)
-    user.wait_for_text("#lesson=break-order:")
+    assert "#lesson=break-order:" in page.input_value("#link")
     link = page.evaluate("navigator.clipboard.readText()")
     page.tap("#dialog [data-key=escape]")
     tap("replay with the rule on")
@@ -491,7 +491,7 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     user.press("4")
     user.wait_for_text("Packet  Source")
     page.click("[data-command=share]")
-    user.wait_for_text("#run=")
+    assert "#run=" in page.input_value("#link")
     page.goto(page.evaluate("delete navigator.clipboard, navigator.clipboard.readText()"))
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     user.wait_for_text("Packet  Source")
