@@ -50,6 +50,8 @@ def choose(user: BrowserUser, text: str) -> None:
 def read_position(user: BrowserUser) -> tuple[str, object]:
     """Return the headline, and the position that the page has kept. The page gets the position first."""
     headline, text = user.page.evaluate(READ_POSITION_JS)
+    if headline.startswith("Outcome"):  # The rest changes while a second run is in progress.
+        headline = "Outcome"
     _, bookmark = json.loads(text or "[0, {}]")
     session = bookmark.get("session") or {}
     return headline, bookmark.get("screen") or (session.get("position"), session.get("talk_place"))
