@@ -68,3 +68,9 @@ def test_no_input_with_a_key_is_offered_for_storage(tmp_path):
     archive = shutil.make_archive(tmp_path / "keys", "tar", directory, "authkey")
     log = directory / "pve3.log"
     assert analyze(log, directory / "authkey", archive)["keylessNames"] == [str(log)]
+
+
+def test_a_folder_is_not_offered_for_storage_because_a_skipped_file_can_be_a_key(tmp_path):
+    shutil.copy(LOG, tmp_path)
+    (tmp_path / "pve-root-ca.key").write_text("-----BEGIN PRIVATE KEY-----\n")
+    assert analyze(tmp_path, CAPTURE)["keylessNames"] == [str(CAPTURE)]

@@ -59,7 +59,7 @@ def analyze_files(names: list[str], added_names: Sequence[str] = ()) -> str:
     - `isForSimulator` is true if there is no report, because the input is a saved run, for example. If the visitor has
       just added the inputs in `added_names`, they alone decide this.
 
-    In both cases, `keylessNames` lists the inputs that are known to contain no key, so that the page can store them.
+    In both cases, `keylessNames` lists the single files that aren't an authkey. The page stores only those.
     """
     with InputOpener() as opener:
         try:
@@ -81,10 +81,13 @@ def _analyze(opener: InputOpener, names: list[str], added_names: Sequence[str]) 
 
 
 def _is_keyless(opener: InputOpener, name: str) -> bool:
+    """Return whether an input is a single file other than an authkey. A folder or an archive can hide any key."""
     try:
-        return not opener.open_inputs([name]).sources[FileType.KEY]
+        sources = opener.open_inputs([name]).sources
     except UserError, OSError:
         return False
+    names = [source.name for group in sources.values() for source in group]
+    return names == [name] and not sources[FileType.KEY]
 
 
 def render_shared_timeline_picture(encoded: str) -> str:

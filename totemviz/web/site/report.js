@@ -96,7 +96,7 @@ export async function addFiles(items, { isFromSimulator }) {
 async function readTextArea() {
     if (pasted) tab.forgetInput(pasted);
     pasted = textArea.value.trim() ? makeTextInput(textArea.value, chosen) : undefined;
-    if (pasted) tab.storeInputs([pasted], listInputs()); // A key is binary, so this needn't wait for the analysis.
+    if (pasted) tab.storeInputs([pasted], listInputs()); // An authkey is binary, so this needn't wait for the analysis.
     const { isForSimulator } = await applyChange();
     if (isForSimulator) openInSimulator(listInputs());
 }
