@@ -73,7 +73,7 @@ LIMITS_BY_SECTION = {
         ("UDP packets among those, including ones that no key decrypts", capture_probe.MAX_LEADING_DATAGRAMS),
         ("Unreadable packets in a row. The rest of the capture is ignored.", unreadable_packets.MAX_UNREADABLE_RUN),
         (
-            "Text without a log message in a log, or blank lines in an event export, in a row",
+            "Consecutive lines that aren't log messages, or consecutive blank lines in an event export",
             f"{input_limits.MAX_FILLER_LINES:,} lines or {input_limits.MAX_FILLER_CHARS:,} characters",
         ),
         ("A zip archive that is read from a pipe", format_size(small_text.MAX_SMALL_FILE_BYTES)),

@@ -121,7 +121,7 @@ class SaveAndShareController:
         heading = "Share your own files?"
         warning = f"This run contains {private}, which anyone who receives it can read."
         dialog: ReflowingTextDialog | PromptDialog[bool]
-        if self.workspace.keymap.is_touch_screen:  # No stray Enter can confirm it there.
+        if self.workspace.keymap.is_touch_screen:  # Typing is awkward there.
             dialog = ReflowingTextDialog(heading, partial(textwrap.wrap, warning), "share them")
         else:
             dialog = PromptDialog(heading, [PromptField(f"{warning} Type yes to continue.")], _require_yes, "continue")
