@@ -73,7 +73,8 @@ def test_other_spelling_of_the_names_changes_nothing(name):
 def test_configuration_without_names_adds_no_node():
     inputs = open_recording(LOGS, re.sub(r"name: pve\d", "", CONF))
     assert list_names(inputs) == ["pve1", "pve2", "pve3"]
-    assert [warning.is_damage for warning in inputs.warnings] == [False]
+    [warning] = inputs.warnings
+    assert warning.message.startswith("None of this file's node names") and not warning.is_damage
 
 
 def test_nodes_without_a_log_get_their_names():

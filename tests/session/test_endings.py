@@ -109,8 +109,6 @@ NIGHTLY_LABELS = {
     "Override a timeout on all nodes",
     "Edit corosync.conf on {node}",
     "Run corosync-cfgtool -R (reload) on {node}",
-    "Repair the link",
-    "Set packet loss on the link",
     "Set the delay on the link",
 }
 """The entries that only the nightly tier follows. In CI, stories run their faults. Don't add an entry that has none."""

@@ -12,7 +12,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult
 from totemviz.tui.app import TotemvizApp
 
-pytestmark = pytest.mark.nightly
+pytestmark = pytest.mark.slow
 
 
 def create_session():
