@@ -20,13 +20,14 @@ from totemviz.activities.lessons.task_solver import complete_phase
 from totemviz.activities.progress import ProgressStore
 
 FORMAT_1 = Path(__file__).parent / "data" / "progress-format-1"
+FORMAT_3 = Path(__file__).parent / "data" / "progress-format-3"
 NEWER = json.dumps({"format": PROGRESS_FORMAT + 1, "completed_steps": "some"})
 
 
 def open_release(directory, release, *names):
     """Return a store with copies of the named files of a release, or of all its files."""
     (directory / "lessons").mkdir(exist_ok=True)
-    for path in sorted((FORMAT_1 / release).iterdir()):
+    for path in sorted(((FORMAT_3 if release == "3.0" else FORMAT_1) / release).iterdir()):
         if not names or path.stem in names:
             shutil.copy(path, directory / "lessons")
     return ProgressStore(directory)
@@ -46,6 +47,7 @@ def write_file(directory, name, content):
         ("1.0", {"token", "break-order"}),
         ("2.2", {"domino", "hung-disk", "write-safety", "checkpoint"}),
         ("2.5", {"token", "break-resend", "domino", "hung-disk"}),
+        ("3.0", {"token"}),
     ],
 )
 def test_finished_lessons_stay_finished_when_a_file_is_replaced(tmp_path, release, finished):
@@ -140,6 +142,9 @@ def test_saved_run_with_renamed_event_fields_continues_at_its_explanation(tmp_pa
         pytest.param("2.4", "hung-disk", "hung-disk", "A close call", True, marks=pytest.mark.nightly),
         ("2.4", "membership-sets", "membership-sets", "After the agreement", False),
         pytest.param("2.4", "one-disk", "one-disk", "Turn off node C", True, marks=pytest.mark.nightly),
+        ("3.0", "lost-packet", "lost-packet", "Fill the gap", False),
+        ("3.0", "catching-up", "catching-up", "Repair the network", False),
+        pytest.param("3.0", "watchdog", "watchdog", "Restore the network in time", False, marks=pytest.mark.nightly),
     ],
 )
 def test_unfinished_lesson_continues_to_its_end(tmp_path, release, file_name, name, title, is_earlier):

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import totemviz
+from tests.session.replays import list_actions
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
 from totemviz.events.events import FileSystem, Intervened
@@ -24,14 +25,6 @@ FILES = Path(__file__).parent / "data" / "format-2"
 
 def load(name):
     return build_scenario(ClusterOptions(str(FILES / name)))
-
-
-def list_actions(branch):
-    """Return the time in seconds and the name of each action that a replay has applied."""
-    events = [event for event in branch.timeline if isinstance(event.body, Intervened)]
-    return [
-        (event.time_ns / SECOND, each.action_name) for event, each in zip(events, branch.world.applied, strict=True)
-    ]
 
 
 @pytest.mark.slow

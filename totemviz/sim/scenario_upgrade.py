@@ -68,7 +68,11 @@ def _upgrade_from_3(document: Table) -> None:
     """Format 3 had no talk, and needs no change."""
 
 
-_STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3)
+def _upgrade_from_4(document: Table) -> None:
+    """In format 4, a disk fault kept the level of the write-ahead log, and an unknown write speed had another guess."""
+
+
+_STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3, _upgrade_from_4)
 
 FORMAT_VERSION = len(_STEPS) + 1
 """The value of `format` in the scenarios that totemviz writes."""
