@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from totemviz.errors import UserError
     from totemviz.model.outcomes.measurements import WriteTimes
     from totemviz.model.outcomes.outcome import ChainStep, Outcome
+    from totemviz.model.outcomes.verdict import Verdict
 
 __version__ = "3.0.0"
 
@@ -20,6 +21,7 @@ __all__ = [  # noqa: RUF022 - the reference page uses this order
     "simulate",
     "Run",
     "Outcome",
+    "Verdict",
     "ChainStep",
     "WriteTimes",
     "repeat",

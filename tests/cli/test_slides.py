@@ -102,11 +102,10 @@ def test_the_slides_of_saved_events_begin_at_the_first_action(tmp_path: Path):
 
 
 @pytest.mark.slow
-def test_the_outcome_of_a_disk_fault_includes_the_second_run(tmp_path: Path):
-    arguments = ("--filesystem", "zfs", "--fault", "stall_disk node=3 duration=90s")
+def test_the_outcome_of_a_close_call_includes_the_second_run(tmp_path: Path):
+    arguments = ("--fault", "pause node=3 process=pmxcfs duration=55s")
     html, _ = export(tmp_path, *arguments)
-    assert "fenced" in read_headlines(html)[-1]
-    assert "nearly full" in read_headlines(html)[-1]
+    assert "C can be fenced" in read_headlines(html)[-1]
 
 
 @pytest.mark.nightly

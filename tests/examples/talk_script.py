@@ -127,7 +127,7 @@ def keep_membership_change(lecturer: Lecturer) -> None:
 def keep_fsync_cascade(lecturer: Lecturer) -> None:
     run_job(start_over_job(lecturer.session))
     lecturer.look = Look(picture=Picture.RACK)
-    lecturer.act(StallDisk(node=3, duration=Duration.parse("90s")))
+    lecturer.act(StallDisk(node=3, duration=Duration.parse("90s"), keep_wal=True))
     lecturer.step_to("out of the membership")
     lecturer.keep(
         "The fsync cascade",

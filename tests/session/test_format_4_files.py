@@ -3,6 +3,7 @@
 That version wrote the files in `data/format-4`, so don't update them.
 """
 
+import hashlib
 import shutil
 from pathlib import Path
 
@@ -55,3 +56,13 @@ def test_bundled_talk_has_the_same_slides():
             headline = show_step(viewer, chapter, index).headline[0]
             lines.append(f"{number} {Duration(chapter.steps[index].moment.time_ns)} {headline}")
     assert lines == (FILES / "talk-slides.txt").read_text(encoding="utf-8").splitlines()
+
+
+@pytest.mark.slow
+def test_disk_faults_keep_their_levels_and_their_guessed_write_speeds():
+    """The digest covers the time, the node, the cause, and the kind of each event that version 3.0 recorded."""
+    session = restore_session(*load_scenario(FILES / "disk-faults.toml"))
+    lines = [f"{event.time_ns} {event.node} {event.cause} {type(event.body).__name__}" for event in session.timeline]
+    assert (len(lines), hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]) == (14374, "d18a3f7584e976fa")
+    speeds = [host.disk.profile.transfer_mb_per_second for host in session.world.hosts.values()]
+    assert speeds == [1000, 300, 12]

@@ -3,7 +3,7 @@
 import pytest
 
 from totemviz.events.actions import ActionTopic, collect_actions
-from totemviz.session.runs.wal_levels import list_fills
+from totemviz.session.runs.wal_levels import list_faults_without_level
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import Scenario, build_cluster_conf
@@ -14,7 +14,8 @@ class NewDiskFault(do.DiskFault, frozen=True, kw_only=True, tag="new_disk_fault"
 
 
 def test_a_new_disk_fault_gets_a_full_log():
-    assert [(fill.node, fill.percent) for fill in list_fills([NewDiskFault(node=3)])] == [(3, 99.9)]
+    session = Simulation(Scenario(), build_cluster_conf(Scenario()))
+    assert NewDiskFault(node=3).to_event_body(session.world).assumption == "full_wal"
 
 
 def test_every_action_with_the_topic_of_a_disk_fault_is_a_disk_fault():
@@ -36,4 +37,4 @@ def test_every_action_with_the_topic_of_a_disk_fault_is_a_disk_fault():
 def test_the_session_and_the_levels_agree_about_a_fault(action, affects_fsync):
     session = Simulation(Scenario(), build_cluster_conf(Scenario()))
     session.world.intervene(action)
-    assert session.has_disk_fault is bool(list_fills([action])) is affects_fsync
+    assert session.has_disk_fault is bool(list_faults_without_level([action])) is affects_fsync

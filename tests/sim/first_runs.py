@@ -1,8 +1,11 @@
-"""Outcomes without the second run, which can take several times as long as the first after a disk fault."""
+"""Outcomes without the repeats of a close call, which can take several times as long as the run itself."""
 
 from totemviz.api.run import Run
 from totemviz.model.outcomes.outcome import Outcome
 from totemviz.session.runs.outcome import measure_outcome
+
+LUCKY_PAUSE = "pause node=3 process=pmxcfs duration=55s"
+"""The first run survives this fault, and the second run doesn't."""
 
 
 def measure_first_run(run: Run) -> Outcome:

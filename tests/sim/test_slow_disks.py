@@ -47,7 +47,7 @@ def test_fsync_on_a_saturated_usb_stick_takes_as_long_as_on_real_hardware() -> N
 
 @pytest.mark.parametrize("name", ["0", "0.4", "100001", "-5", "nan", "1e3", "٣", "9" * 30])
 def test_invalid_rate_is_rejected(name: str) -> None:
-    with pytest.raises(ValueError, match="FSYNCS/SECOND"):
+    with pytest.raises(ValueError, match="1 to 100000"):
         get_profile(name)
 
 

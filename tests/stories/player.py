@@ -57,7 +57,7 @@ class Player:
             self.move_to(self.session.now_ns)
 
     def measure_outcome(self) -> Outcome:
-        """Return the outcome without the second run, which only a story that prints the outcome needs."""
+        """Return the outcome without the repeats of a close call."""
         return measure_first_run(self.api) if isinstance(self.api, totemviz.Run) else self.api.outcome()
 
     def list_violations(self) -> list[str]:

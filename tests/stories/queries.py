@@ -50,6 +50,10 @@ def _explain(player: Player) -> list[Reason]:
 
 
 def show_outcome(player: Player) -> str:
+    return str(player.measure_outcome())
+
+
+def show_answer(player: Player) -> str:
     return str(player.api.outcome())
 
 
@@ -76,6 +80,7 @@ OUTPUTS = {
     "why": show_why,
     "explain": show_explanation,
     "outcome": show_outcome,
+    "answer": show_answer,
     "narrate": narrate,
 }
 

@@ -12,7 +12,7 @@ from tests.tui.harness import drive
 from tests.tui.lesson_player import read_boxes
 from totemviz.activities.dials.cache import RunCache
 from totemviz.activities.dials.dial import find_dial
-from totemviz.activities.dials.disks import Verdict, describe_verdict, find_slowest_write_ns, judge_disk
+from totemviz.activities.dials.disks import Verdict, describe_verdict, find_slowest_write_ns, is_fenced, judge_disk
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.activities.dials.pictures.picture import draw_dial
 from totemviz.activities.dials.text import format_time_left
@@ -150,7 +150,7 @@ def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() ->
         assert not picture.chains
         for chain, row in zip(experiment.list_all_chains(), picture.positions, strict=False):
             line = picture.canvas.get_text(row.y)
-            write_s = find_slowest_write_ns(chain) / SECOND
+            write_s = 60 if is_fenced(chain) else find_slowest_write_ns(chain) / SECOND
             lane_width = line.index("┃") - re.search("[▆┄]", line).start()
             length = measure_drawn_bar(picture.canvas, row.y)
             assert length == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)

@@ -72,11 +72,7 @@ class Traveler:
             return []
         frame = look(user.workspace.stepper)
         sentences = user.simulator.narration.sentences
-        lead = user.simulator.narration.outcome_lead
-        if lead:  # After a second run, the sentence doesn't continue with "and nothing failed".
-            assert frame.headline[0].startswith(f"Outcome: {sentences[len(lead)].removesuffix('.')}")
-        else:
-            assert sentences[0] == frame.headline[0]
+        assert sentences[0] == user.workspace.stepper.describe(user.simulator.narration.repeats)[0]
         self._frames = [*(each for each in self._frames if each.moment < frame.moment), frame]
         nodes = "".join(list_node_labels(user.workspace.state, frame.highlighted))
         self._check_meaning(frame.step)

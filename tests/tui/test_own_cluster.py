@@ -72,8 +72,8 @@ async def test_homelab_from_the_start_screen_to_the_answers() -> None:
         narration = user.simulator.narration
         assert "Not modeled" in narration.text
         assert "nothing failed" not in narration.text
-        assert not nodes[State.FENCED]
-        assert "C was fenced" in narration.outcome_lead[0]  # In the second run
+        assert nodes[State.PMXCFS_BLOCKED] == {3}
+        assert nodes[State.FENCED] == {3} or "C can be fenced" in narration.sentences[0]
 
         nodes = await try_action(user, "switch", "90")
         assert "No node lost quorum" in narration.text

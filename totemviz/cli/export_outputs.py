@@ -1,11 +1,11 @@
 """Writes the outputs of `totemviz export` for a simulation or a recording."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.export_request import ExportOptions, check_nodeids
 from totemviz.cli.file_dispatch import show_read_progress
-from totemviz.cli.headless import run_simulation
+from totemviz.cli.headless import answer_question, format_second_run_command, run_simulation
 from totemviz.cli.output import print_line, print_lines, warn
 from totemviz.cli.svg_export import SvgOptions, write_svg_images
 from totemviz.errors import UserError
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from totemviz.api.scenario_builder import ClusterOptions
     from totemviz.events.timeline import Timeline
     from totemviz.examples.recordings import ExampleRecording
+    from totemviz.model.outcomes.outcome import Outcome
     from totemviz.recording.inputs import Inputs
     from totemviz.session.simulation import Simulation
 
@@ -50,9 +51,30 @@ def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: S
     comparison = None
     if images.compare:
         comparison = compare_with_other_model(world.scenario, world.conf_at_start)
-    write_svg_images(world.timeline, images, event_ids, comparison)
+    outcome, exit_code = answer_question(simulation, cluster, exit_code)
+    notes = _list_notes(outcome, format_second_run_command(outcome, cluster))
+    write_svg_images(world.timeline, images, event_ids, comparison, [note.text for note in notes])
     _print_transcript(world.timeline, event_ids, request)
+    for text, command in notes:
+        warn(f"{text} To see that run, use: {command}" if command else text)
     return exit_code
+
+
+class _Note(NamedTuple):
+    """A line about what an export doesn't show, and the command that shows it, or ""."""
+
+    text: str
+    command: str = ""
+
+
+def _list_notes(outcome: Outcome, second_run_command: str) -> list[_Note]:
+    from totemviz.model.outcomes.outcome import get_caveats
+    from totemviz.model.outcomes.verdict_text import describe_for_export, describe_observation
+
+    assert outcome.verdict is not None
+    lines = [describe_observation(outcome.verdict.observed_s), *get_caveats(outcome).describe()]
+    notes = [_Note(describe_for_export(outcome), second_run_command), *map(_Note, lines)]
+    return [note for note in notes if note.text]
 
 
 def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> None:

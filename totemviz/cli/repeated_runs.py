@@ -7,10 +7,17 @@ from functools import partial
 
 from msgspec import to_builtins
 
-from totemviz.api.repeated_runs import OutcomeGroup, format_outcomes, group_repetitions, iter_repetitions
+from totemviz.api.repeated_runs import (
+    OutcomeGroup,
+    create_question,
+    format_outcomes,
+    group_repetitions,
+    iter_repetitions,
+)
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
+from totemviz.cli.headless import repeat_close_call
 from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
 from totemviz.errors import SimulationLimitError
 
@@ -27,9 +34,12 @@ def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | 
         UserError: An option is invalid.
     """
     run = Run(create_simulation(*build_scenario(options)), shift=options.shift)
-    repetitions, exit_code = collect_results(iter_repetitions(run, count, duration_ns), count)
-    if repetitions:
-        result = group_repetitions(repetitions)
+    question = create_question(run, duration_ns)
+    outcomes, exit_code = collect_results(iter_repetitions(question, count), count)
+    if outcomes:
+        finished_count = len(outcomes)
+        outcomes, exit_code = repeat_close_call(question, outcomes, exit_code)
+        result = group_repetitions(question, outcomes, finished_count, run._shift_ns)
         format_example = partial(_format_example, options)
         if as_json:
             fields = to_builtins(result)

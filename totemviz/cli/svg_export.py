@@ -1,7 +1,7 @@
 """The options of `export` that write SVG images."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -116,7 +116,9 @@ def add_svg_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT
     return add_options(command, options)
 
 
-def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, comparison: ComparisonRun | None) -> None:
+def write_svg_images(
+    timeline: Timeline, options: SvgOptions, events: range, comparison: ComparisonRun | None, notes: Sequence[str] = ()
+) -> None:
     """Write the SVG images that the options request.
 
     Args:
@@ -124,6 +126,7 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, com
         options: The output files, the view, and the size.
         events: The IDs of the events to show. The Timeline image shows the incident at the start of this range.
         comparison: The comparison run for `--compare`, which this function simulates, or None.
+        notes: The lines that appear below the Timeline image.
 
     Raises:
         UserError: An image was requested, but the range is empty or can't be drawn.
@@ -142,7 +145,7 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, com
         from totemviz.views.svg.timeline import build_incident_scene, render_timeline_svg
 
         scene = build_incident_scene(timeline, timeline[events.start].time_ns, comparison)
-        write_atomic(Path(options.timeline), render_timeline_svg(scene, columns, create_palette(DARK)))
+        write_atomic(Path(options.timeline), render_timeline_svg(scene, columns, create_palette(DARK), notes=notes))
     if options.animation is not None:
         import asyncio
 

@@ -23,6 +23,10 @@ from totemviz.templating import TemplateEngine
 
 _VALUE_ARGUMENTS = ("percent", "delay", "jitter", "offset", "profile", "value")
 _MAINTENANCE_COMMANDS = frozenset({"node-maintenance", "disarm-ha", "arm-ha"})
+_ASSUMPTIONS = {
+    "full_wal": "a nearly full write-ahead log on {nodes}",
+    "separate_switches": "a separate switch for each link",
+}
 
 
 class ActionTopic(StrEnum):
@@ -152,6 +156,11 @@ def describe_past_action(action: Intervened, format_nodes: NodeFormatter) -> str
 def describe_caution(action: Intervened) -> str:
     """Return a sentence about what an intervention doesn't do yet, or "" if there is nothing to warn about."""
     return ENGINE.render(get_action_row(action).caution, action.arguments)
+
+
+def describe_assumption(name: str, nodes: str) -> str:
+    """Return a noun phrase for `Intervened.assumption`, given the names of the nodes that it is about."""
+    return _ASSUMPTIONS.get(name, name).replace("{nodes}", nodes)
 
 
 def describe_action_tile(action: Intervened, format_nodes: NodeFormatter) -> list[str]:

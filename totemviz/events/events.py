@@ -200,7 +200,8 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the user
     chose this intervention together with the previous one, as when all nodes lose power. `no_effect_reason` says why
     the intervention had no immediate effect, if that is known. `restores_setting` is true if it set a timeout or a disk
-    type back to its initial value.
+    type back to its initial value. `assumption` names what the simulator assumed because the intervention didn't say,
+    which is `full_wal` or `separate_switches`, if anything.
     """
 
     action: str
@@ -210,6 +211,7 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     with_previous: bool = False
     no_effect_reason: str = ""
     restores_setting: bool = False
+    assumption: str = ""
 
 
 # Packets

@@ -1,35 +1,63 @@
-"""Lists what the simulator has ignored or guessed in a run, for the screen, the shell, and the Python API."""
+"""Lists what the simulator has ignored or assumed in a run, for the screen, the shell, and the Python API."""
+
+from collections.abc import Iterator, Sequence
 
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
-from totemviz.model.outcomes.outcome import format_omissions
+from totemviz.grouping import group_by
+from totemviz.model.narration.cause_text import list_assumptions
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.spans.periods import collect_nodes, select_spans
+from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.steps.step import Step
 from totemviz.sim.storage.disk_profiles import get_profile
+from totemviz.units import MS
+
+MAX_SUPPORTED_LATENCY_MS = 5
+"""Proxmox VE requires a lower latency between all nodes (`pvecm.adoc`, Network Requirements)."""
 
 _UNMEASURED_ON_ZFS = (State.DISK_SLOW, State.DISK_BUSY, State.DISK_FULL, State.DISK_FAILING)
 
 
-def list_omissions(state: ClusterState, since_ns: int = 0) -> tuple[str, ...]:
-    """Return what a simulation ignores, and what it omits or guesses about the disk faults from `since_ns` on."""
-    spans = [span for span in state.spans if not span.has_ended(since_ns)]
-    omissions = list(state.not_modeled)
-    busy_nodes = collect_nodes(select_spans(spans, State.DISK_BUSY))
-    if busy_nodes:
-        omissions.append("stalls of an overloaded host")
+def list_caveats(state: ClusterState, phraser: Phraser, since_ns: int = 0) -> Caveats:
+    """Return the caveats of a simulation's settings, and those of its faults from `since_ns` on."""
+    spans = [span for span in state.spans if span.start_ns >= since_ns or not span.has_ended(since_ns)]
+    return Caveats(
+        unsupported=tuple(_iter_unsupported(state, spans)),
+        assumptions=(*list_assumptions(spans, phraser), *_iter_guesses(state, spans, phraser)),
+        not_modeled=tuple(_iter_omissions(state, spans)),
+    )
+
+
+def _iter_unsupported(state: ClusterState, spans: Sequence[Span]) -> Iterator[str]:
+    # A link that also loses packets is reported only as lossy.
+    has_slow_link = bool(select_spans(spans, State.DELAYED, State.SLIGHTLY_DELAYED, State.LOSSY))
+    if has_slow_link and state.longest_round_trip_ns >= MAX_SUPPORTED_LATENCY_MS * MS:
+        yield f"a ping time of {MAX_SUPPORTED_LATENCY_MS} ms or more between nodes"
+
+
+def _iter_guesses(state: ClusterState, spans: Sequence[Span], phraser: Phraser) -> Iterator[str]:
+    busy_nodes = sorted(collect_nodes(select_spans(spans, State.DISK_BUSY)))
+    for disk, nodeids in group_by(busy_nodes, lambda nodeid: get_profile(state.nodes[nodeid].disk)).items():
+        if disk.is_speed_guessed:
+            nodes = phraser.name_nodes(nodeids)
+            yield f"a write speed of {disk.write_speed} MB/s on {nodes} (a guess that decides the result of a backup)"
+
+
+def _iter_omissions(state: ClusterState, spans: Sequence[Span]) -> Iterator[str]:
+    yield from state.not_modeled
+    if select_spans(spans, State.DISK_BUSY):
+        yield "stalls of an overloaded host"
     faulty_nodes = collect_nodes(select_spans(spans, *_UNMEASURED_ON_ZFS))
     if FileSystem.ZFS in map(state.get_filesystem, faulty_nodes):
-        omissions.append("how ZFS handles a slow, saturated, full, or failing disk")
-    for node in (state.nodes[nodeid] for nodeid in sorted(busy_nodes)):
-        disk = get_profile(node.disk)
-        if disk.is_speed_guessed:
-            speed = f"{disk.transfer_mb_per_second} MB/s"
-            omissions.append(f"the write speed of the disk on {node.info.name} ({speed} is a guess)")
-    return tuple(omissions)
+        yield "how ZFS handles a slow, saturated, full, or failing disk"
 
 
 def describe_omissions_at(state: ClusterState, step: Step | None) -> list[str]:
-    """Return the sentences that end a headline. Only an outcome has room for the omissions about disks."""
-    experiment = None if step is None else step.experiment
-    return format_omissions(state.not_modeled if experiment is None else list_omissions(state, experiment.start_ns))
+    """Return the sentences that end a headline. Only an outcome has room for the caveats about its faults."""
+    if step is None or step.experiment is None:
+        return list(Caveats(not_modeled=tuple(state.not_modeled)).describe())
+    phraser = Phraser.with_labels(state, step.moment.time_ns)
+    return list(list_caveats(state, phraser, step.experiment.start_ns).describe())

@@ -7,9 +7,13 @@ from totemviz.events.actions import measure_action_ns
 from totemviz.model.state.queries.settling import find_next_check_ns, has_settled
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario_limits import MAX_RUN_NS
+from totemviz.units import SECOND
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions import Intervention
+
+AFTERMATH_NS = 3 * SECOND
+"""The minimum time that a run continues after the last change that it is waiting for."""
 
 
 def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
@@ -37,3 +41,13 @@ def is_settled(session: Simulation) -> bool:
     world = session.world
     interventions = (*world.script, *world.applied)
     return has_settled(session.cursor.state, find_faults_end_ns(interventions), world.now_ns)
+
+
+def has_recovered(session: Simulation) -> bool:
+    """Return whether the faults are over, and no component has a problem. The cursor must be at the timeline's end."""
+    return are_faults_over(session) and all(span.is_neutral for span in session.cursor.state.spans.list_current())
+
+
+def are_faults_over(session: Simulation) -> bool:
+    """Return whether all temporary faults ended at least `AFTERMATH_NS` ago, and no other fault is still to come."""
+    return session.world.now_ns >= find_faults_end_ns(session.scenario.interventions) + AFTERMATH_NS

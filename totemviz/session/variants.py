@@ -35,8 +35,8 @@ def switch_host_model_job(session: Simulation, model: HostModel) -> Job[Branch]:
 def switch_variant_job(session: Simulation, name: str, scenario: Scenario, end_ns: int) -> Job[Branch]:
     """Return a job that runs a variant of the current branch from its start to `end_ns`, and switches to it.
 
-    `scenario` has other interventions or another host model, and no positions. The job returns the new branch,
-    which gets the name `name`, or a matching branch if one exists.
+    `scenario` has other interventions, another host model, or another seed, and no positions. The job returns the new
+    branch, which gets the name `name`, or a matching branch if one exists.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -45,7 +45,8 @@ def switch_variant_job(session: Simulation, name: str, scenario: Scenario, end_n
 
     def matches(branch: Branch) -> bool:
         interventions = branch.to_scenario().without_positions().interventions
-        return branch.scenario.host_model is scenario.host_model and interventions == wanted
+        has_same_settings = (branch.scenario.host_model, branch.scenario.seed) == (scenario.host_model, scenario.seed)
+        return has_same_settings and interventions == wanted
 
     existing = next(filter(matches, session.branch_tree.branches), None)
     branch = existing or Branch(name, session.conf, scenario, session.branch_tree.current)

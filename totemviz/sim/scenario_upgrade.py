@@ -32,6 +32,9 @@ _COUNTED_DURATIONS = {
 }
 """The actions whose end took a scheduler step in format 2, each with its default duration."""
 
+_MB_PER_S_BY_FSYNC_RATE = {1000: 1000, 4000: 1000, 420: 300, 59: 90, 40: 12}
+"""The write speed and the fsync rate of each disk type from which format 4 guessed a speed."""
+
 
 def _upgrade_from_1(document: Table) -> None:
     """In format 1, a killed daemon was never restarted, and a write didn't use a temporary file by default."""
@@ -70,6 +73,24 @@ def _upgrade_from_3(document: Table) -> None:
 
 def _upgrade_from_4(document: Table) -> None:
     """In format 4, a disk fault kept the level of the write-ahead log, and an unknown write speed had another guess."""
+    for interventions in _iter_intervention_lists(document):
+        for intervention in interventions:
+            if intervention.get("action") in ("stall_disk", "set_disk", "disk_load", "disk_fault"):
+                intervention.setdefault("keep_wal", True)
+            if intervention.get("action") == "set_disk":
+                intervention["profile"] = _add_guessed_speed(intervention.get("profile"))
+    disks = document.get("disks", {})
+    disks.update({node: _add_guessed_speed(name) for node, name in disks.items()})
+
+
+def _add_guessed_speed(disk_name: str) -> str:
+    """Add the write speed of the type with the most similar fsync rate to a name that has only an fsync rate."""
+    match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?", disk_name)
+    if match is None or float(match[1]) < 1:
+        return disk_name
+    rate = round(float(match[1]))
+    similar_rate = min(_MB_PER_S_BY_FSYNC_RATE, key=lambda other: max(other / rate, rate / other))
+    return f"{disk_name} and {_MB_PER_S_BY_FSYNC_RATE[similar_rate]} MB/s"
 
 
 _STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3, _upgrade_from_4)

@@ -23,7 +23,7 @@ from totemviz.activities.dials import chain as chain_module
 from totemviz.activities.dials.cache import RunCache, encode_run
 from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.dial import DialError, find_dial, list_dial_names
-from totemviz.activities.dials.disks import Verdict, judge_disk, parse_pveperf
+from totemviz.activities.dials.disks import Verdict, judge_disk
 from totemviz.activities.dials.dominoes import Domino
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.activities.dials.text import choose_note, describe_result, describe_worst_fall, format_margin
@@ -34,7 +34,6 @@ from totemviz.recording.input_files import InputOpener
 from totemviz.session.runs.trials import run_trial
 from totemviz.session.storage.share_strings import encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, embed_conf, generate_proxmox_conf, make_default_scenario
-from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.units import SECOND
 
 GUIDE = (ROOT / "assets/docs/guides/write-a-dial.md").read_text(encoding="utf-8")
@@ -356,14 +355,6 @@ def test_verdicts_agree_with_the_lesson() -> None:
     assert verdicts == ["GOOD", "GOOD", "USABLE", "USABLE", "USABLE", "UNFIT", "UNFIT"]
 
 
-@pytest.mark.parametrize("rate", [48, 50, 3066])
-def test_write_speed_comes_from_the_user_and_not_from_the_fsync_rate(rate: int) -> None:
-    text = f"BUFFERED READS:    84.20 MB/sec\nAVERAGE SEEK TIME: 0.1 ms\nFSYNCS/SECOND:     {rate}"
-    assert get_profile(parse_pveperf(text, "20")).transfer_mb_per_second == 20
-    with pytest.raises(ValueError, match="write speed"):
-        parse_pveperf(text, "")
-
-
 def test_dial_with_verdicts_rejects_a_disk_without_a_write_speed(example: Path) -> None:
     text = (ROOT / "lessons/dials/system-disk.toml").read_text(encoding="utf-8")
     example.write_text(text.replace('"nvme"', '"250"'), encoding="utf-8")
@@ -375,8 +366,3 @@ def test_lesson_ends_with_the_recommendation_of_the_manual() -> None:
     guide = (ROOT / "assets/docs/guides/system-disk.md").read_text(encoding="utf-8")
     recommendation = guide.split("## Recommendation\n\n")[1].split("\n\n")[0]
     assert find_lesson("system-disk").answer.split() == recommendation.split()
-
-
-def test_rate_with_a_comma_is_rejected_because_of_the_comma() -> None:
-    with pytest.raises(ValueError, match="comma"):
-        parse_pveperf("1,850", "300")

@@ -12,9 +12,8 @@ from totemviz.activities.dials.cache import RunCache
 from totemviz.activities.dials.dial import find_dial
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.activities.dials.pictures.picture import draw_dial
-from totemviz.activities.dials.text import describe_limit
+from totemviz.activities.dials.text import describe_limit, list_caveat_lines
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions.disks import NEARLY_FULL_PERCENT, FillWal
 from totemviz.sim.scenario import make_default_scenario
 
 SWITCH_DIAL = (ROOT / "lessons/dials/switch-outage.toml").read_text(encoding="utf-8")
@@ -29,10 +28,10 @@ def test_switch_dial_finds_the_failure_that_its_first_runs_miss() -> None:
     result = json.loads(run_totemviz("dial", "switch-outage", "--json").stdout)
     positions = {position["value"]: position for position in result["positions"]}
     assert result["limits"] == {"measured": {"passed": "40s", "failed": "45s"}}
-    assert [value for value, position in positions.items() if len(position["runs"]) == 10] == ["40s", "45s"]
+    assert [len(positions[value]["runs"]) for value in ("10s", "30s", "40s")] == [3, 8, 10]
     is_fenced = [bool(run["outcome"]["fenced"]) for run in positions["45s"]["runs"]]
-    assert not any(is_fenced[:3])
-    assert positions["45s"]["failed_run_count"] == sum(is_fenced) > 0
+    assert is_fenced.index(True) == len(is_fenced) - 1 >= 3, "the repeats stop at the first fencing"
+    assert positions["45s"]["failed_run_count"] == 1
 
     experiment = DialExperiment(find_dial("switch-outage"), cache=RunCache())
     limit = describe_limit(experiment, HostModel.MEASURED)
@@ -123,11 +122,20 @@ def test_loss_of_quorum_is_a_failure_only_without_ha() -> None:
 
 @pytest.mark.parametrize("name", ["fsync-stall", "system-disk"])
 def test_every_position_of_a_disk_fault_meets_a_nearly_full_log(name: str) -> None:
-    assert all(chain.run_count == 2 for chain in DialExperiment(find_dial(name), 1).list_all_chains())
     for chain in DialExperiment(find_dial(name), cache=RunCache()).list_all_chains():
-        levels = [
-            [action.percent for action in chain.create_scenario(run).interventions if isinstance(action, FillWal)]
-            for run in chain.runs
-        ]
-        assert levels[:2] == [[], [NEARLY_FULL_PERCENT]]
-        assert all(level == [NEARLY_FULL_PERCENT] for level in levels[3:])
+        assert "write-ahead log" in chain.outcomes[0].assumptions[0]
+        assert "write-ahead log" in " ".join(list_caveat_lines(chain))
+
+
+def test_disk_race_finds_that_a_usb_stick_can_get_its_node_fenced() -> None:
+    positions = json.loads(run_totemviz("dial", "system-disk", "--json").stdout)["positions"]
+    verdicts = {position["value"]: position["runs"][0]["outcome"]["verdict"] for position in positions}
+    assert verdicts["usb-stick"]["fenced"] == ["pve3"]
+    assert (verdicts["nvme"]["fenced"], verdicts["nvme"]["runs"]) == ([], 1)
+
+
+def test_table_has_the_label_and_the_note() -> None:
+    dial = find_dial("packet-loss")
+    output = run_totemviz("dial", "packet-loss", "--headless").stdout
+    assert "of its packets for a minute" in output
+    assert dial.file.note in output

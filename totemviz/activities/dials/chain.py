@@ -14,11 +14,12 @@ from totemviz.errors import SimulationLimitError
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State
 from totemviz.jobs import Job
+from totemviz.model.outcomes.close_calls import MAX_RUNS, needs_repeat
 from totemviz.model.outcomes.endings import Ending, classify_ending
-from totemviz.model.outcomes.outcome import depends_on_luck
+from totemviz.model.outcomes.outcome import Outcome, depends_on_luck
 from totemviz.model.state.queries.settling import QUIET_NS
 from totemviz.session.runs.trials import Trial, run_trial_job
-from totemviz.session.runs.variations import SWEEP_RUNS, sweep_timing, vary_scenario
+from totemviz.session.runs.variations import vary_scenario
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
@@ -28,7 +29,7 @@ from totemviz.units import Duration
 MAX_RUN_EVENTS = 2_000_000
 """The size at which a run is abandoned. A minute of an idle HA cluster with three nodes has about 20,000 events."""
 
-EXTRA_RUNS = SWEEP_RUNS
+EXTRA_RUNS = 7
 """The number of additional runs for a value near a limit."""
 
 EXTRA_RANDOM_RUNS = 17
@@ -48,43 +49,50 @@ class Chain:
     """The dominoes and the repeated runs for one position and one host model.
 
     Attributes:
-        run_count: The number of runs that the chain needs to be complete.
+        planned_count: The number of runs that the chain gets even if its first run is no close call.
         cache: Where finished runs are looked up and stored, or None.
         runs: The finished runs, by repetition.
         progress: The progress of the next run, from 0 to 1.
         error: The reason why the next run was abandoned, or "".
         is_delegated: Whether another process is computing the next run.
+        has_extra_runs: Whether `add_extra_runs` has been called.
     """
 
     dial: Dial
     position: Position
     model: HostModel
-    run_count: int
+    planned_count: int
     cache: RunCache | None = None
     runs: list[DialRun] = field(default_factory=list)
     progress: float = 0.0
     error: str = ""
     is_delegated: bool = False
+    has_extra_runs: bool = False
     _job: Job[DialRun] | None = None
-    _first_extra_run: int | None = None
 
     def __post_init__(self) -> None:
         self._load_cached_runs()
 
     def add_extra_runs(self) -> None:
-        """Plan the runs that look for the worst timing. The usual runs must have finished."""
-        self._first_extra_run = self.run_count
-        self.run_count += EXTRA_RANDOM_RUNS if self._is_random else EXTRA_RUNS
+        """Plan more runs, because the value is near a limit. The usual runs must have finished."""
+        self.has_extra_runs = True
+        self.planned_count += EXTRA_RANDOM_RUNS if depends_on_luck(self.runs[0].outcome) else EXTRA_RUNS
         self._load_cached_runs()
 
     @property
-    def has_extra_runs(self) -> bool:
-        """Whether `add_extra_runs` has been called."""
-        return self._first_extra_run is not None
+    def outcomes(self) -> list[Outcome]:
+        """The outcome of each finished run."""
+        return [run.outcome for run in self.runs]
 
     @property
-    def _is_random(self) -> bool:
-        return depends_on_luck(self.runs[0].outcome)
+    def run_count(self) -> int:
+        """The number of runs that the chain needs at most, as far as the finished runs show."""
+        is_close_call_open = bool(self.runs) and needs_repeat(self.outcomes)
+        return max(self.planned_count, len(self.runs), MAX_RUNS if is_close_call_open else 0)
+
+    def list_due_repetitions(self) -> range:
+        """Return the missing runs that are certain to be needed. Any repeat of a close call might be the last one."""
+        return range(len(self.runs), min(self.run_count, max(self.planned_count, len(self.runs) + 1)))
 
     def _load_cached_runs(self) -> None:
         while self.cache and not self.is_complete:
@@ -92,6 +100,11 @@ class Chain:
             if run is None:
                 break
             self.runs.append(run)
+
+    @property
+    def scenario(self) -> Scenario:
+        """The scenario of the position in the chain's host model."""
+        return replace(self.position.scenario, host_model=self.model)
 
     @property
     def states(self) -> tuple[State, ...]:
@@ -181,24 +194,9 @@ class Chain:
         """Return whether a domino fell in some of the finished runs, but not in all of them."""
         return 0 < self.count_falls(domino) < len(self.runs)
 
-    def _create_repetition(self, repetition: int) -> Scenario:
-        """Return the scenario of the run at the index `repetition` of `runs`.
-
-        The usual runs vary as those of `totemviz run --runs` do, so they can all miss the worst timing by chance. The
-        extra runs are those of `sweep_timing`, with other seeds only if the fault itself is random.
-        """
-        scenario = replace(self.position.scenario, host_model=self.model)
-        if self._first_extra_run is None or repetition < self._first_extra_run:
-            return vary_scenario(scenario, repetition)
-        if self._is_random:
-            scenario = replace(scenario, seed=vary_scenario(scenario, repetition).seed)
-        sweep = sweep_timing(scenario, scenario.interventions, self.run_count - self._first_extra_run)
-        _, swept = sweep[repetition - self._first_extra_run]
-        return swept
-
     def list_inputs(self, repetition: int) -> tuple[object, ...]:
         """Return all inputs that determine a run's result, except the code."""
-        return convert_to_toml_table(self._create_repetition(repetition)), self.states
+        return convert_to_toml_table(vary_scenario(self.scenario, repetition)), self.states
 
     def add_run(self, run: DialRun) -> None:
         """Accept the result of the next run, and store it in the cache."""
@@ -210,7 +208,7 @@ class Chain:
     def create_trial(self, repetition: int) -> Trial[DialRun]:
         """Return the trial whose result belongs at the index `repetition` of `runs`."""
         return Trial(
-            dump_scenario(self._create_repetition(repetition)),
+            dump_scenario(vary_scenario(self.scenario, repetition)),
             repetition=0,  # The scenario has already been varied.
             measure=partial(measure_run, self.states),
             can_stop=partial(is_chain_decided, self.states),
@@ -224,9 +222,9 @@ class Chain:
     def create_scenario(self, run: DialRun | None) -> Scenario:
         """Return the scenario that reproduces one of `runs` up to its end, or the first run if none has finished."""
         if run is None:
-            scenario = self._create_repetition(0)
+            scenario = vary_scenario(self.scenario, 0)
             return replace(scenario, stop_after=Duration(find_faults_end_ns(scenario.interventions) + QUIET_NS))
-        return replace(self._create_repetition(self.runs.index(run)), stop_after=Duration(run.end_ns))
+        return replace(vary_scenario(self.scenario, self.runs.index(run)), stop_after=Duration(run.end_ns))
 
     def advance(self) -> None:
         """Continue the next run for a few milliseconds. The chain must be incomplete and have no error."""

@@ -91,6 +91,10 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         """Whether the values are disk types."""
         return self.field.startswith("disks.")
 
+    def format_heading(self, value: str, target: str) -> str:
+        """Return `label` with a value, and with the label of the affected node, which is "" unless there is one."""
+        return self.label.replace("{value}", value).replace("{node}", target or "a node")
+
 
 class Position(NamedTuple):
     """One setting of a dial.
@@ -179,7 +183,7 @@ class Dial:
         target = _name_target([find_first_fault(scenario)], conf)
         writes = [action for action in scenario.interventions if isinstance(action, WriteFile)]
         writer = _name_target(writes, conf)
-        heading = self.file.label.replace("{value}", label).replace("{node}", target or "a node")
+        heading = self.file.format_heading(label, target)
         scenario = msgspec.structs.replace(scenario, title=heading, idle_writes=True)
         return Position(value, label, heading, scenario, target, writer, scenario.has_ha(conf))
 

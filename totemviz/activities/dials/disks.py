@@ -1,10 +1,9 @@
-"""Verdicts on system disks, and the user's own `pveperf` figures.
+"""Verdicts on system disks.
 
 The `system-disk` dial runs the same backup on several types of disk. The verdicts describe the profiles in
 `disk_profiles.toml`, not real hardware.
 """
 
-import re
 from collections.abc import Iterator
 from enum import StrEnum
 
@@ -16,17 +15,12 @@ from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.sim.storage.disk_profiles import (
     DISK_PROFILES,
     HIGH_FSYNCS_PER_SECOND,
-    MAX_FSYNCS_PER_SECOND,
     DiskProfile,
-    find_profile_error,
     get_profile,
 )
 from totemviz.units import SECOND
 
 SLOW_WRITE_NS = SECOND
-
-_PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*(\S+)")
-_SPEED = re.compile(r"([1-9][0-9]{0,4})(?:\.[0-9]+)?(?: ?MB/s)?")
 
 
 class Verdict(StrEnum):
@@ -120,7 +114,7 @@ def format_fsync_time(disk: DiskProfile) -> str:
 
 def format_write_speed(disk: DiskProfile) -> str:
     """Return the assumed write speed in MB/s, without the unit."""
-    return f"{disk.transfer_mb_per_second:,}"
+    return f"{disk.transfer_mb_per_second:,.7g}"
 
 
 def format_slowest_write(chain: Chain) -> str:
@@ -139,26 +133,3 @@ def iter_assumptions(chain: Chain) -> Iterator[str]:
         yield chain.dial.file.note
     elif disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
         yield "Unless the disk is a fast NVMe SSD or has a protected cache, it might be skipping flushes."
-
-
-def parse_pveperf(text: str, write_speed: str) -> str:
-    """Return the name of a disk profile, given the output of `pveperf` or only its FSYNCS/SECOND figure.
-
-    `write_speed` is in MB/s. It is required because `pveperf` doesn't measure it.
-
-    Raises:
-        ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.
-    """
-    rates = _PVEPERF_RATE.findall(text)
-    if len(rates) > 1:
-        raise ValueError("Paste the output of only one run of pveperf.")
-    rate = rates[0] if rates else text.strip()
-    if "," in rate:
-        raise ValueError("The number can't contain a comma. Enter it like 1850 or 33.18.")
-    name = f"{rate} fsyncs/s"
-    starts_with_digit = rate[:1].isdigit()
-    if not starts_with_digit or find_profile_error(name):
-        raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.")
-    if match := _SPEED.fullmatch(write_speed):
-        return f"{name} and {match[1]} MB/s"
-    raise ValueError("In the second field, enter a write speed from 1 to 99999 MB/s.")

@@ -10,17 +10,15 @@ from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.plot_series import Timeouts
 from totemviz.model.analysis.time_series import LongestWaitSeries
 from totemviz.model.narration.clauses import Phraser
-from totemviz.model.outcomes.outcome import Outcome, depends_on_luck, is_close_call
+from totemviz.model.outcomes.close_calls import is_close_call
+from totemviz.model.outcomes.outcome import Outcome, depends_on_luck
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.spans.periods import is_serious, list_periods
 from totemviz.model.spans.spans import Span
 from totemviz.session.runs.outcome import measure_outcome
-from totemviz.session.settling import find_faults_end_ns
+from totemviz.session.settling import AFTERMATH_NS, are_faults_over
 from totemviz.session.simulation import Simulation
 from totemviz.units import SECOND
-
-AFTERMATH_NS = 3 * SECOND
-"""The minimum time that a run continues after the last fault ends and the last domino falls."""
 
 FENCING_STATES = (State.WATCHDOG_EXPIRED, State.FENCED)
 """The states that follow a watchdog timeout. Once the watchdog has expired, nothing can prevent the reset."""
@@ -85,8 +83,7 @@ class DialRun(NamedTuple):
 
 def is_chain_decided(states: Sequence[State], session: Simulation) -> bool:
     """Return whether the faults have ended and no further fencing or state in `states` is expected."""
-    cutoff_ns = session.world.now_ns - AFTERMATH_NS
-    if cutoff_ns < find_faults_end_ns(session.scenario.interventions):
+    if not are_faults_over(session):
         return False
     problems = [span for span in session.cursor.state.spans.list_current() if not span.is_neutral]
     if not problems:
@@ -94,6 +91,7 @@ def is_chain_decided(states: Sequence[State], session: Simulation) -> bool:
     is_only_aftermath = all(span.state in _AFTERMATH_STATES or span.status.part is Part.HA for span in problems)
     if not is_only_aftermath:
         return False
+    cutoff_ns = session.world.now_ns - AFTERMATH_NS
     occurred = {period.state for period in _list_consequences(session) if period.start_ns <= cutoff_ns}
     return occurred.issuperset(states)
 

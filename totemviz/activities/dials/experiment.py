@@ -11,7 +11,6 @@ from totemviz.activities.dials.dial import Dial, Position, Value
 from totemviz.activities.dials.dominoes import DialRun
 from totemviz.activities.dials.limits import Limit, find_borderline_chains, find_limit
 from totemviz.session.runs.trials import run_trials
-from totemviz.session.runs.wal_levels import list_fills
 from totemviz.sim.host.threads import HostModel
 
 
@@ -42,9 +41,7 @@ class DialExperiment:
         self._plan_limit_runs()
 
     def _create_chains(self, position: Position) -> list[Chain]:
-        # The second repetition is the one that tests a disk fault with a nearly full write-ahead log.
-        run_count = max(self.run_count, 2) if list_fills(position.scenario.interventions) else self.run_count
-        return [Chain(self.dial, position, model, run_count, self._cache) for model in self.dial.chains]
+        return [Chain(self.dial, position, model, self.run_count, self._cache) for model in self.dial.chains]
 
     @property
     def chains(self) -> list[Chain]:
@@ -144,12 +141,12 @@ class _MissingRun(NamedTuple):
 def complete_chains(chains: Iterable[Chain]) -> Generator[DialRun]:
     """Compute the missing runs on all CPUs, and yield each one after adding it to its chain.
 
-    Every chain runs once before any chain is repeated. Afterward, the experiment might need more runs near its limit.
-    See `run_trials` for the possible exceptions.
+    Every chain runs once before any chain is repeated. Afterward, a close call or a value near the limit might need
+    more runs. See `run_trials` for the possible exceptions.
     """
     plan: list[_MissingRun] = []
     for chain in chains:
-        plan += [_MissingRun(chain, repetition) for repetition in range(len(chain.runs), chain.run_count)]
+        plan += [_MissingRun(chain, repetition) for repetition in chain.list_due_repetitions()]
     plan.sort(key=attrgetter("repetition"))
     trials = [chain.create_trial(repetition) for chain, repetition in plan]
     with closing(run_trials(trials)) as runs:

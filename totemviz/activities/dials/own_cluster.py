@@ -3,8 +3,8 @@
 from msgspec.structs import asdict, replace
 
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.session.runs.wal_levels import list_fills
 from totemviz.sim.interventions import AnyIntervention
+from totemviz.sim.interventions.disks import DiskFault
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 
 NODE_FIELDS = ("node", "source", "target")
@@ -25,7 +25,9 @@ def move_to_cluster(scenario: Scenario, cluster: Scenario) -> Scenario:
     old_ids = sorted(node.nodeid for node in old_conf.nodes)
     new_ids = sorted(node.nodeid for node in new_conf.nodes)
     id_map = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
-    tested_ids = {id_map[fill.node] for fill in list_fills(scenario.interventions)}
+    tested_ids = {
+        id_map[fault.node] for fault in scenario.interventions if isinstance(fault, DiskFault) and fault.affects_fsync
+    }
     if len(tested_ids) == 1:
         (tested,) = tested_ids
         slowest = min((tested, *new_ids), key=lambda nodeid: _get_disk_speed(cluster, nodeid))  # `tested` wins a tie.

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from totemviz.activities.dials.chain import Chain
-from totemviz.activities.dials.dial import find_first_fault
-from totemviz.activities.dials.disks import describe_verdict, is_fenced, iter_assumptions
+from totemviz.activities.dials.dial import Dial, find_first_fault
+from totemviz.activities.dials.disks import describe_verdict, iter_assumptions
 from totemviz.activities.dials.dominoes import FENCING_STATES, DialRun, Domino
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.events.state_table import get_rank, get_row
@@ -14,8 +14,11 @@ from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration, join_clauses
 from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import format_sentence
+from totemviz.model.outcomes.caveats import Caveats, describe_shared_caveats
+from totemviz.model.outcomes.close_calls import is_close_call
 from totemviz.model.outcomes.endings import classify_ending, describe_ending, format_share
-from totemviz.model.outcomes.outcome import is_close_call
+from totemviz.model.outcomes.outcome import get_caveats
+from totemviz.model.outcomes.verdict_text import describe_observation
 from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
 
@@ -123,6 +126,11 @@ def describe_result(chain: Chain) -> str:
     return f"{headline} Nothing else went wrong." if has_only_the_fault else headline
 
 
+def format_setting(dial: Dial) -> str:
+    """Return the heading that all positions share, such as `The disk on C stalls for VALUE`."""
+    return dial.file.format_heading("VALUE", dial.positions[dial.start_index].target)
+
+
 def format_caption(chain: Chain) -> str:
     """Return the dial's own text after the name of a chain's host model, or ""."""
     scenario = chain.position.scenario
@@ -174,17 +182,19 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
             yield format_sentence(f"in {format_share(len(outcomes), len(chain.runs))}, {join_clauses(clauses)}")
     worst = chain.worst_run
     limit = chain.next_limit
-    is_shown_by_domino = limit is not None and limit.state in FENCING_STATES
+    is_shown_by_domino = limit is not None and limit.state in FENCING_STATES and not chain.dial.file.disk_verdicts
     if worst is not None and is_close_call(worst.outcome) and not is_shown_by_domino:
         victims = "more nodes" if worst.outcome.fenced else "a node"
         yield f"This was a close call. With other timing, {victims} might be fenced."
-    elif chain.dial.file.disk_verdicts and _has_only_delayed_watchdog(chain):
-        yield "With other timing, the node might be fenced."
+    if worst is not None and worst.outcome.verdict is not None:
+        yield from filter(None, [describe_observation(worst.outcome.verdict.observed_s)])
+        yield from Caveats(unsupported=worst.outcome.unsupported).describe()
 
 
-def _has_only_delayed_watchdog(chain: Chain) -> bool:
-    """Return whether a watchdog was overdue, but no node was fenced. A disk's few runs can miss the worst timing."""
-    return not is_fenced(chain) and any(State.WATCHDOG_OVERDUE in run.outcome.states_s for run in chain.runs)
+def list_caveat_lines(chain: Chain) -> list[str]:
+    """Return what a chain's runs assume and don't model. Its warnings say what is unsupported."""
+    caveats = [get_caveats(outcome)._replace(unsupported=()) for outcome in chain.outcomes]
+    return list(describe_shared_caveats(caveats)) if caveats else []
 
 
 def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
@@ -213,6 +223,6 @@ def choose_note(experiment: DialExperiment) -> str:
         sentences.append(describe_progress(unfinished[0]))
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")
-    if chain.runs and (omissions := chain.runs[0].outcome.not_modeled):
-        sentences.append(f"Not modeled: {'; '.join(omissions)}.")
-    return " ".join(filter(None, sentences)) or experiment.dial.file.note
+    remarks = " ".join(filter(None, sentences))
+    caveats = list_caveat_lines(chain)
+    return " ".join(filter(None, [remarks, *caveats] if remarks else [*caveats, experiment.dial.file.note]))

@@ -107,7 +107,7 @@ class StallCluster:
             if self.filesystem is FileSystem.ZFS and not self.chain.is_pmxcfs_blocked:
                 self.simulation.intervene(FillWal(node=VICTIM, percent=WAL_START_PERCENT))
                 self._simulate_until(self.now_ns + FILL_NS)
-            self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck"))
+            self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck", keep_wal=True))
         else:
             self.simulation.intervene(RepairDisk(node=VICTIM))
         self.run_until(self.now_ns)
@@ -182,7 +182,9 @@ class StallCluster:
             if stall.end_ns is None:  # Round up, so that the stall lasts beyond the end of the scenario.
                 duration = Duration((duration // SECOND + 1) * SECOND)
             if duration > 0:
-                interventions.append(StallDisk(at=Duration(stall.start_ns), node=VICTIM, duration=duration))
+                interventions.append(
+                    StallDisk(at=Duration(stall.start_ns), node=VICTIM, duration=duration, keep_wal=True)
+                )
         interventions.sort(key=lambda intervention: intervention.at)
         return replace(
             scenario, title="Your stall", interventions=tuple(interventions), stop_after=Duration(self.now_ns)

@@ -13,6 +13,7 @@ from totemviz.events.events import UNKNOWN, Intervened
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration, join_with_and
 from totemviz.model.narration import token_text
+from totemviz.model.narration.cause_text import list_assumptions
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.spans.periods import collect_nodes, select_spans
@@ -103,6 +104,8 @@ def _explain_action(step: Step, state: ClusterState, phraser: Phraser) -> list[s
     if actions and all(action.no_effect_reason for action in actions):
         return [f"This has no immediate effect: {actions[0].no_effect_reason}."]
     sentences = []
+    if assuming := [span for span in step.spans if span.intervention and span.intervention.assumption]:
+        sentences.append(f"This assumes {join_with_and(list_assumptions(assuming, phraser))}.")
     if actions and (caution := describe_caution(actions[0])):
         sentences.append(caution)
     if cut_off := [span for span in select_spans(step.effects, State.QNETD_UNREACHABLE) if not span.has_recovered]:

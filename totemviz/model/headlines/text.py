@@ -3,7 +3,7 @@
 At a step, the headline describes that step. Between two steps, it describes the state of the cluster.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from totemviz.events import events as ev
 from totemviz.events.status import State
@@ -17,6 +17,7 @@ from totemviz.model.narration.event_text import describe_event
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.outcomes.outcome_text import describe_outcome
+from totemviz.model.outcomes.verdict import NO_VERDICT_TEXT, VerdictText
 from totemviz.model.spans.periods import select_spans
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.token import is_duplicate_token
@@ -41,7 +42,7 @@ def narrate(
     step: Step | None,
     *,
     is_moving: bool = False,
-    lead: Sequence[str] = (),
+    repeats: VerdictText = NO_VERDICT_TEXT,
 ) -> list[str]:
     """Return the sentences of the headline, with the most important one first.
 
@@ -51,14 +52,14 @@ def narrate(
         focus: The visible contents of the picture. The sentences mention nothing else.
         step: The step that the cursor has stopped at, or None if it is between two steps.
         is_moving: Whether playback is running. If so, details that change too quickly to read are omitted.
-        lead: The sentences about a second run that appear at the start of an outcome.
+        repeats: What the repeats of a close call add to an outcome.
     """
     if state.last_event is None:
         return ["Nothing has happened yet.", "Step forward or run the simulation."]
     if step is None:
         sentences = _describe_position(state, max(now_ns, state.time_ns), focus, is_moving=is_moving)
     elif step.kind is StepKind.OUTCOME:
-        sentences = describe_outcome(state, step, lead)
+        sentences = describe_outcome(state, step, repeats)
     else:
         sentences = _describe_step(step, state, focus)
         sentences = [*sentences[:1], *_explain_failed_write(step, state), *sentences[1:]]

@@ -53,13 +53,10 @@ def format_share(count: int, total: int) -> str:
     return f"{count} of {format_count(total, 'run')}"
 
 
-def describe_ending(
-    outcomes: Sequence[Outcome], label: Callable[[str], str] = str, *, only_harm: bool = False
-) -> list[str]:
+def describe_ending(outcomes: Sequence[Outcome], label: Callable[[str], str] = str) -> list[str]:
     """Return the clauses that are true of all `outcomes`, which must have the same ending.
 
     Nodes are listed by name if they are the same in every outcome. `label` converts a host name to display text.
-    `only_harm` omits the clause that says what didn't happen.
     """
     first = outcomes[0]
 
@@ -92,7 +89,7 @@ def describe_ending(
     elif first.removed:
         removed = "out of the membership"
         clauses.append(describe(lambda outcome: outcome.removed, f"was {removed}", f"were {removed}"))
-    elif not only_harm:
+    else:
         clauses.append("no node lost quorum")
     if first.pending_resets_s:
         clauses.append(describe(lambda outcome: outcome.pending_resets_s, "still had a watchdog counting down"))

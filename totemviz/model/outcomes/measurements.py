@@ -12,7 +12,7 @@ from totemviz.units import SECOND
 
 _WATCHDOG_EVENTS = (ev.WatchdogChanged, ev.NodeFenced, ev.NodePoweredOff)
 
-MEASURED_EVENTS = frozenset({*_WATCHDOG_EVENTS, ev.WriteStarted, ev.WriteFinished, ev.FsyncStarted})
+MEASURED_EVENTS = frozenset({*_WATCHDOG_EVENTS, ev.WriteStarted, ev.WriteFinished})
 """The types of the events that an outcome is measured from."""
 
 _HANGING_AFTER_NS = SECOND
@@ -22,7 +22,7 @@ class WriteTimes(msgspec.Struct, frozen=True):
     """How long the writes to /etc/pve took, from the first fault on.
 
     These are the writes that you or the scenario requested. If there are none, HA's own writes are measured instead.
-    Their durations don't include the time for which an HA daemon hangs in a read before it writes.
+    An HA daemon usually hangs in a read, before it writes, so its durations are left out if it waited for longer.
 
     Attributes:
         by_ha: Whether these are HA's own writes.
@@ -30,8 +30,8 @@ class WriteTimes(msgspec.Struct, frozen=True):
         succeeded: The number of writes that succeeded.
         failed: The number of requested writes that failed.
         hanging: The number of writes that have been waiting for more than a second, and haven't returned yet.
-        median_s: The median duration of the successful writes, or None if there are none.
-        longest_s: The longest duration of a successful write, or None if there is none.
+        median_s: The median duration of the successful writes, or None if there are none or it is left out.
+        longest_s: The longest duration of a successful write, or None as for `median_s`.
         usual_s: The median duration of HA's writes before the first fault, or None for requested writes.
     """
 
@@ -69,10 +69,13 @@ def _is_counting_down(watchdog: ev.WatchdogChanged) -> bool:
     return watchdog.reset_ns >= 0
 
 
-def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, has_ha: bool) -> WriteTimes | None:
+def measure_writes(
+    events: Sequence[ev.Event], since_ns: int, now_ns: int, *, has_ha: bool, longest_hang_ns: int
+) -> WriteTimes | None:
     """Return statistics for the requested writes, falling back to HA's writes. Return None if there are neither.
 
     `since_ns` is the time of the first fault. HA's writes before that time serve only as the baseline.
+    `longest_hang_ns` is the longest time for which HA was held up on a node.
     """
     finished = {event.body.write: event.body for event in events if isinstance(event.body, ev.WriteFinished)}
     # Each dict maps a write's number to its start time.
@@ -96,8 +99,11 @@ def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, ha
         return _summarize_writes(requested, finished, since_ns, now_ns)
     if not ha_after_fault:
         return None
+    times = _summarize_writes(ha_after_fault, finished, since_ns, now_ns)
+    if longest_hang_ns / SECOND > (times.longest_s or 0):
+        times = msgspec.structs.replace(times, median_s=None, longest_s=None)
     return msgspec.structs.replace(
-        _summarize_writes(ha_after_fault, finished, since_ns, now_ns),
+        times,
         by_ha=True,
         failed=0,  # HA's attempts to take a lock fail routinely.
         usual_s=_summarize_writes(ha_before_fault, finished, since_ns, now_ns).median_s,

@@ -12,11 +12,10 @@ from totemviz.events.state_table import get_row
 from totemviz.events.status import State
 from totemviz.formatting import format_count, format_duration, join_clauses, join_with_and, pluralize
 from totemviz.model.narration.formatting import format_guests, format_sentence, name_nodes
+from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.measurements import WriteTimes
-from totemviz.model.spans.spans import NEAR_MISS_NS
+from totemviz.model.outcomes.verdict import Verdict
 from totemviz.units import SECOND
-
-WRITE_TIMES_CAVEAT = "These figures don't reflect how long /etc/pve hung."
 
 MAX_LISTED_ACTIONS = 3
 MAX_LISTED_LETTERS = 8
@@ -27,9 +26,6 @@ _TIME_WIDTH = len("123456.7 s")
 
 USUAL_WATCHDOG_MARGIN_S = 40
 """A larger margin means that no watchdog update was delayed by more than one HA round."""
-
-SMALL_WATCHDOG_MARGIN_S = NEAR_MISS_NS // SECOND
-"""A node with a smaller margin might have been fenced with different timing."""
 
 GUARANTEE_NAMES = {
     "same_order": "same order",
@@ -68,7 +64,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         not_modeled: The settings and changes that matter on a real cluster, but that the simulator has ignored.
-        summary: A few sentences that name the worst thing that happened, and its cause.
+        summary: A few sentences that name the worst thing that happened, and its cause. If there is a `second_run`,
+            they begin with its result.
         duration_s: The length of the run.
         letters: The letter of each node, for all nodes.
         states_s: For each notable state, such as `pmxcfs_blocked`, the total time that each node or guest was in it.
@@ -102,12 +99,12 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             usually an idle pause. Above it, the node couldn't write for at least that long.
         token_timeout_s: The token timeout at the end. If it differs between the nodes, this is the shortest one.
         token_timeouts_s: The token timeout of each node at the end.
-        second_run: A run with a disk fault is usually repeated with a nearly full write-ahead log. This is the outcome
-            of that second run if it is worse, and otherwise None. If it is worse, `summary` begins with the results
-            of both runs.
-        second_run_faults: The extra faults that reproduce the second run. They are listed only if that run was worse
-            or took too long to simulate.
-        second_run_shift: The `shift` argument that reproduces the second run, or None if no shift is needed.
+        assumptions: What the simulator assumed because it wasn't given, such as the level of the write-ahead log.
+        unsupported: What Proxmox VE doesn't support in this cluster, such as a high latency.
+        verdict: What can happen, over this run and its repeats. Use this field to answer a what-if question.
+        second_run: A close call is repeated with other timing and other levels of the write-ahead log. This is the
+            outcome of the worst repeat if it is worse than this run, and otherwise None.
+        second_run_shift: The `shift` argument that reproduces the second run, or None if there is no second run.
     """
 
     not_modeled: tuple[str, ...] = ()
@@ -142,13 +139,18 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     longest_token_wait_s: float = 0
     token_timeout_s: float = 0
     token_timeouts_s: dict[str, float] = {}
+    assumptions: tuple[str, ...] = ()
+    unsupported: tuple[str, ...] = ()
+    verdict: Verdict | None = None
     second_run: Outcome | None = None
-    second_run_faults: tuple[str, ...] = ()
     second_run_shift: str | None = None
 
     def __str__(self) -> str:
-        shift = [f'shift="{self.second_run_shift}"'] if self.second_run_shift else []
-        return "\n".join(format_outcome(self, format_arguments(shift, self.second_run_faults)))
+        example = ""
+        if self.verdict is not None and self.second_run is not None:
+            seed = [] if self.verdict.seed is None else [f"seed={self.verdict.seed}"]
+            example = format_arguments([*seed, f'shift="{self.second_run_shift}"'], self.verdict.added_faults)
+        return "\n".join(format_outcome(self, example))
 
     __repr__ = __str__  # A notebook shows the result of `finish` in this way.
 
@@ -188,22 +190,17 @@ def _list_guarantees_with_status(outcome: Outcome, wanted_status: str) -> tuple[
     return tuple(GUARANTEE_NAMES[name] for name, status in outcome.guarantees.items() if status == wanted_status)
 
 
-def describe_broken_guarantees(names: Collection[str]) -> str:
-    """Return a clause that says that the guarantees with these display names were broken."""
+def describe_broken_guarantees(names: Collection[str], verb: str = "") -> str:
+    """Return a clause that says that the guarantees with these display names were broken, or uses another `verb`."""
     quoted = join_with_and(f"“{name}”" for name in names)
-    return f"the {pluralize(names, 'guarantee', 'guarantees')} {quoted} {pluralize(names, 'was', 'were')} broken"
+    return (
+        f"the {pluralize(names, 'guarantee', 'guarantees')} {quoted} {verb or pluralize(names, 'was', 'were')} broken"
+    )
 
 
-def describe_omissions(outcome: Outcome) -> list[str]:
-    """Return the result of `format_omissions` for an outcome."""
-    return format_omissions(outcome.not_modeled)
-
-
-def format_omissions(not_modeled: Collection[str]) -> list[str]:
-    """Return a line that lists what the simulator has ignored, or no line if it has ignored nothing."""
-    if not not_modeled:
-        return []
-    return [f"Not modeled: {join_with_and(not_modeled)}. A real cluster might behave differently."]
+def get_caveats(outcome: Outcome) -> Caveats:
+    """Return what limits the answer of an outcome."""
+    return Caveats(outcome.unsupported, outcome.assumptions, outcome.not_modeled)
 
 
 def format_facts(facts: Iterable[tuple[str, str]]) -> Iterator[str]:
@@ -213,9 +210,9 @@ def format_facts(facts: Iterable[tuple[str, str]]) -> Iterator[str]:
 
 def format_outcome(outcome: Outcome, second_run_example: str) -> Iterator[str]:
     """Yield the lines that describe an outcome. `second_run_example` is the text that reproduces any second run."""
-    yield from describe_omissions(outcome)
     if outcome.summary:
         yield outcome.summary
+    yield from get_caveats(outcome).describe()
     yield from format_facts((topic, " ".join(describe(outcome))) for topic, describe in _TOPICS.items())
     yield from format_facts([("Second run", second_run_example)])
     yield ""
@@ -248,19 +245,6 @@ def depends_on_luck(outcome: Outcome) -> bool:
     return any(get_row(State(state)).depends_on_luck for state in outcome.states_s)
 
 
-def is_close_call(outcome: Outcome) -> bool:
-    """Return whether a surviving node might have been fenced with different timing."""
-    limit_s = USUAL_WATCHDOG_MARGIN_S if depends_on_luck(outcome) else SMALL_WATCHDOG_MARGIN_S
-    return outcome.watchdog_margin_s is not None and outcome.watchdog_margin_s < limit_s
-
-
-def has_misleading_write_times(outcome: Outcome) -> bool:
-    """Return whether the durations of writes omit a hang. The HA daemons usually hang in a read, before they write."""
-    writes = outcome.writes
-    hung_s = max(outcome.states_s.get(State.PMXCFS_BLOCKED, {}).values(), default=0)
-    return writes is not None and writes.by_ha and writes.longest_s is not None and writes.longest_s < hung_s / 2
-
-
 def _describe_actions(outcome: Outcome) -> Iterator[str]:
     yield from outcome.without_effect[:MAX_LISTED_ACTIONS]
     if omitted := outcome.without_effect[MAX_LISTED_ACTIONS:]:
@@ -277,9 +261,11 @@ def _describe_watchdogs(outcome: Outcome) -> Iterator[str]:
     shown_s = survivors_s if outcome.fenced else reduced_s  # Without fencing, omit the normal margins.
     if not shown_s:
         return
-    yield f"{name_nodes(shown_s)} survived with a margin of {format_time_range(shown_s.values())}."
-    if is_close_call(outcome) and outcome.second_run is None:
-        yield "With other timing, that might not be enough. Add --runs 10 to find out."
+    margin = format_time_range(shown_s.values())
+    if outcome.verdict is not None and outcome.verdict.observed_s is not None:
+        yield f"So far, {name_nodes(shown_s)} had a margin of {margin}."
+    else:
+        yield f"{name_nodes(shown_s)} survived with a margin of {margin}."
 
 
 def _describe_quorum(outcome: Outcome) -> Iterator[str]:
@@ -321,9 +307,7 @@ def _describe_writes(outcome: Outcome) -> Iterator[str]:
         subject = "HA's successful writes to /etc/pve" if writes.by_ha else format_count(writes.succeeded, "write")
         longest = f" (median), and at most {format_time(writes.longest_s)}" if writes.succeeded > 1 else ""
         yield f"{subject} took {format_time(writes.median_s)}{longest}."
-        if has_misleading_write_times(outcome):
-            yield WRITE_TIMES_CAVEAT
-    elif writes.by_ha:
+    elif writes.by_ha and not writes.succeeded:
         yield f"From {writes.since_s:.1f} s on, none of HA's writes to /etc/pve succeeded."
     if writes.failed:
         yield f"{format_count(writes.failed, 'write')} failed."

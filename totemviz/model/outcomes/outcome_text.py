@@ -18,6 +18,8 @@ from totemviz.model.outcomes.recorded_downtime import describe_ring
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.outcomes.survival_text import describe_absent_ha, describe_qdevice_rescue
 from totemviz.model.outcomes.timeout_text import explain_timeouts
+from totemviz.model.outcomes.verdict import NO_VERDICT_TEXT, VerdictText
+from totemviz.model.outcomes.verdict_text import describe_observation
 from totemviz.model.outcomes.write_outcome_text import describe_competing_writes, describe_slowdown
 from totemviz.model.spans.periods import (
     collect_nodes,
@@ -33,7 +35,7 @@ from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.durability import is_overwritten
 from totemviz.model.state.queries.guarantees import Guarantee, GuaranteeStatus, check_guarantees
-from totemviz.model.state.queries.settling import list_erratic_faults
+from totemviz.model.state.queries.settling import list_erratic_faults, measure_observation_s
 from totemviz.model.state.records.deliveries import Message
 from totemviz.model.state.records.experiment import Experiment
 from totemviz.model.state.records.writes import WriteProgress
@@ -47,10 +49,10 @@ _COVERED_STATES = (*_RESENT_PACKETS, State.WRITE_FAILED, State.WRITE_MISSED, Sta
 """The states that the sentences about packets, writes, and guests already cover."""
 
 
-def describe_outcome(state: ClusterState, step: Step, lead: Sequence[str] = ()) -> list[str]:
+def describe_outcome(state: ClusterState, step: Step, repeats: VerdictText = NO_VERDICT_TEXT) -> list[str]:
     """Return sentences that summarize the step's experiment, or the whole recording if there is no experiment.
 
-    The sentences in `lead`, which are about a second run, come first.
+    `repeats` describes the repeats of a close call.
     """
     now_ns = step.moment.time_ns
     experiment = step.experiment
@@ -59,9 +61,10 @@ def describe_outcome(state: ClusterState, step: Step, lead: Sequence[str] = ()) 
     if experiment is None:
         sentences = _describe_recording(state, step, periods, phraser)
     else:
-        clauses = _Outcome(state, experiment, periods, phraser).list_clauses(has_second_run=bool(lead))
-        sentences = [phraser.to_sentence(clause) for clause in clauses if clause]
-    first, *rest = [*lead, *sentences]
+        clauses = _Outcome(state, experiment, periods, phraser).list_clauses()
+        observation = "" if experiment.is_brief else describe_observation(measure_observation_s(state, now_ns))
+        sentences = repeats.surround(observation, [phraser.to_sentence(clause) for clause in clauses if clause])
+    first, *rest = sentences
     return [first if step.is_slide else f"Outcome: {first}", *rest]
 
 
@@ -145,8 +148,8 @@ class _Outcome:
         """The actions that have ended a problem."""
         self.candidate_faults = experiment.list_candidate_faults(state.spans, phraser.now_ns) if self._effects else []
 
-    def list_clauses(self, *, has_second_run: bool) -> list[str]:
-        """Return the clauses, some of which can be empty. With a second run, they don't claim that nothing failed."""
+    def list_clauses(self) -> list[str]:
+        """Return the clauses, some of which can be empty."""
         requests = [
             *describe_competing_writes(self._state, self._experiment, self._phraser),
             *self._describe_writes(),
@@ -159,7 +162,7 @@ class _Outcome:
             return clauses or ["nothing failed"]
         if not named:
             if not results:
-                results.append(self._describe_survival(has_second_run=has_second_run))
+                results.append(self._describe_survival())
             results += self._describe_minor_effects()
         return [
             *requests,
@@ -326,13 +329,12 @@ class _Outcome:
             clause = f"every {noun} answered in time"
             yield f"{clause}, so none was removed" if timeouts in named else f"the token timed out, but {clause}"
 
-    def _describe_survival(self, *, has_second_run: bool) -> str:
+    def _describe_survival(self) -> str:
         has_failure = any(map(is_serious, self._problems + self._new_periods))
         elapsed = format_seconds(self._phraser.now_ns - self._experiment.start_ns)
         faults = [span for span, action in self._actions if not is_normal_operation(action)]
         clauses = [describe_actions(faults, self._phraser)] if faults else []
-        if not has_second_run:
-            clauses.append(f"nothing {'else ' if has_failure else ''}failed in {elapsed}")
+        clauses.append(f"nothing {'else ' if has_failure else ''}failed in {elapsed}")
         return ", and ".join(clauses)
 
     def _explain_survival(self, named: Sequence[Sequence[Span]]) -> Iterator[str]:
@@ -400,8 +402,8 @@ class _Outcome:
     def _describe_ending(self, named: Sequence[Sequence[Span]]) -> Iterator[str]:
         """Yield a clause about the final state, such as the worst remaining effect.
 
-        If an intermittent fault is active, the final state is a matter of chance, so the clause is a warning instead.
-        If there are several faults, the intermittent fault might be harmless, so the warning is omitted.
+        If an intermittent fault is active, the final state is a matter of chance, so there is no clause. If there are
+        several faults, the intermittent fault might be harmless, so the clause is kept.
         """
         has_failed = any(group[0].row.severity is Severity.FAULT for group in named)
         if not has_failed and not any(is_repair(action) for _, action in self._actions):
@@ -411,11 +413,10 @@ class _Outcome:
         effects = [span for span in self._problems if _is_effect(span) and span.state is not State.WRITE_SLOW]
         unnamed_states = {span.state for span in effects if (span.state, span.key) not in named_problems}
         remaining = group_by_state(span for span in effects if span.state in unnamed_states)
-        erratic = group_by_state(list_erratic_faults(self._state, self._phraser.now_ns))
         is_intact = not self._problems and not self._list_broken_guarantees()
-        if erratic and not self.candidate_faults:
-            yield f"more might fail while {self._phraser.describe(erratic[0])}"
-        elif remaining:
+        if list_erratic_faults(self._state, self._phraser.now_ns) and not self.candidate_faults:
+            return
+        if remaining:
             yield f"at the end, {self._phraser.describe(remaining[0])}"
         elif is_intact and (has_failed or self._remedies):
             yield "the cluster has recovered"

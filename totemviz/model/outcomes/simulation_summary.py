@@ -6,9 +6,12 @@ from totemviz.model.narration.formatting import name_nodes
 from totemviz.model.outcomes.outcome import Outcome, describe_broken_guarantees, list_broken_guarantees
 from totemviz.model.outcomes.survival_text import describe_absent_ha, describe_qdevice_rescue
 from totemviz.model.outcomes.timeout_text import explain_timeouts
+from totemviz.model.outcomes.verdict import NO_VERDICT_TEXT
+from totemviz.model.outcomes.verdict_text import describe_observation
 from totemviz.model.outcomes.write_outcome_text import describe_competing_writes, describe_slowdown
 from totemviz.model.spans.periods import group_by_state, list_periods
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.queries.settling import measure_observation_s
 
 _PARTS_WITH_CONSEQUENCES = (Part.WATCHDOG, Part.HA, Part.TOKEN)
 """The parts whose timers cause a further effect when they expire. Other timers only end an injected fault."""
@@ -18,6 +21,7 @@ def complete_summary(outcome: Outcome, state: ClusterState, now_ns: int) -> str:
     """Return the summary of `outcome`, extended by its timeouts, its writes, and what the cluster survived."""
     phraser = Phraser.with_host_names(state, now_ns)
     periods = list_periods(state.spans, now_ns)
+    observation = describe_observation(measure_observation_s(state, now_ns))
     qdevice_rescue = describe_qdevice_rescue(state, periods, 0, phraser)
     absent_ha = describe_absent_ha(state, periods, 0, phraser)
     sentences = [
@@ -31,8 +35,10 @@ def complete_summary(outcome: Outcome, state: ClusterState, now_ns: int) -> str:
     elif absent_ha:
         sentences += [qdevice_rescue or _describe_quorum(outcome), absent_ha]
     else:
-        sentences.append(_describe_survival(outcome, qdevice_rescue))
-    return " ".join(phraser.to_sentence(sentence) for sentence in sentences if sentence)
+        survival = _describe_survival(outcome, qdevice_rescue)
+        sentences.append(f"so far, {survival}" if survival and observation else survival)
+    text = " ".join(phraser.to_sentence(sentence) for sentence in sentences if sentence)
+    return NO_VERDICT_TEXT.surround_text(observation, text)
 
 
 def _describe_broken_guarantees(outcome: Outcome) -> str:

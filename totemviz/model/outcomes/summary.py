@@ -280,10 +280,26 @@ def _choose_addition(
 def _choose_intermediate(log: SpanLog, intermediates: Sequence[Span], *, has_one_root: bool) -> list[Span]:
     """Return the group of intermediate causes to name after the root causes, or [].
 
-    A hidden cause is preferred. Otherwise, the worst intermediate cause is used if there is only one root cause.
+    A hidden cause is preferred, unless the chain has left it behind. Otherwise, the worst intermediate cause is used if
+    there is only one root cause.
     """
     informative = [period for period in intermediates if _is_informative(log, period)]
-    named = [period for period in informative if period.row.is_hidden_cause]
+    hidden_groups = group_by_state(period for period in informative if period.row.is_hidden_cause)
+    named = [period for group in hidden_groups if not _is_superseded(log, group, informative) for period in group]
     if not named and has_one_root:
         named = informative
     return _select_worst_group(named)
+
+
+def _is_superseded(log: SpanLog, hidden: Sequence[Span], intermediates: Sequence[Span]) -> bool:
+    """Return whether a worse cause began later, outlasted `hidden`, and didn't follow from it.
+
+    For example, a brief synchronization can start a watchdog's countdown, but only the loss of quorum lets it expire.
+    """
+    if any(period.end_ns is None for period in hidden):
+        return False
+    start_ns = min(period.start_ns for period in hidden)
+    end_ns = max(period.last_change_ns for period in hidden)
+    worse = (period for period in intermediates if period.rank < hidden[0].rank)  # A lower rank is worse.
+    later = (period for period in worse if period.start_ns > start_ns and not period.has_ended(end_ns))
+    return any(hidden[0].state not in collect_states(list_ancestors(log, period)) for period in later)

@@ -6,30 +6,56 @@ show what didn't happen, and by what margin.
 
 from msgspec.structs import replace
 
+from totemviz.events.events import Event
 from totemviz.events.status import Part, State
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.outcomes.close_calls import judge_run
 from totemviz.model.outcomes.measurements import measure_watchdog_margins_s, measure_writes
 from totemviz.model.outcomes.outcome import Outcome
 from totemviz.model.outcomes.outcome_builder import build_outcome
 from totemviz.model.outcomes.simulation_summary import complete_summary
+from totemviz.model.spans.periods import list_candidate_faults, list_periods, select_spans
+from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
-from totemviz.session.omissions import list_omissions
+from totemviz.model.state.queries.settling import measure_observation_s
+from totemviz.protocols.ha.daemon_base import ROUND_S
+from totemviz.session.omissions import list_caveats
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import READY_TIME
 from totemviz.units import SECOND
 
+_HANG_STATES = (State.PMXCFS_BLOCKED, State.PMXCFS_PAUSED, State.FROZEN, State.WATCHDOG_OVERDUE)
+"""The states in which HA can wait without being in a write. An overdue watchdog shows a wait for any reason."""
 
-def measure_outcome(session: Simulation) -> Outcome:
-    """Return the outcome of a simulation whose cursor is at the end."""
+_LAST_UPDATE_NS = 2 * ROUND_S * SECOND
+"""A healthy watchdog was last updated less than this long before a fault."""
+
+
+def measure_outcome(session: Simulation, since_ns: int = 0) -> Outcome:
+    """Return the outcome of a simulation at its cursor, without repeats. It covers the time from `since_ns` on."""
     state = session.cursor.state
-    now_ns = session.world.now_ns
-    faults_ns = [applied.at for applied in session.world.applied]
-    started_ns = min([_find_end_of_startup_ns(state, now_ns), *faults_ns])
+    now_ns = session.cursor_time_ns
+    faults_ns = [applied.at for applied in session.world.applied if since_ns <= applied.at <= now_ns]
+    started_ns = max(since_ns, min([_find_end_of_startup_ns(state, now_ns), *faults_ns]))
     outcome = build_outcome(state, now_ns, since_ns=started_ns)
     outcome = _add_memberships(outcome, state, started_ns)
+    session.history.update(now_ns)
+    events = [
+        event for event in session.history.measured_events if since_ns - _LAST_UPDATE_NS <= event.time_ns <= now_ns
+    ]
     # A fault at time 0 is part of the setup, so in that case, start measuring after the cluster has booted.
-    measured_from_ns = min(faults_ns, default=0) or READY_TIME
-    outcome = _add_measurements(outcome, session, measured_from_ns)
+    outcome = _add_measurements(outcome, session, events, since_ns=min(faults_ns, default=0) or READY_TIME)
+    caveats = list_caveats(state, Phraser.with_host_names(state, now_ns), since_ns)
+    verdict = judge_run(outcome, _list_combined_faults(state, since_ns, now_ns), measure_observation_s(state, now_ns))
+    outcome = replace(outcome, verdict=verdict, **caveats._asdict())
     return replace(outcome, summary=complete_summary(outcome, state, now_ns))
+
+
+def _list_combined_faults(state: ClusterState, since_ns: int, now_ns: int) -> list[Span]:
+    """Return the faults that were in effect from `since_ns` on, or [] unless there are several."""
+    periods = [period for period in list_periods(state.spans, now_ns) if not period.has_ended(since_ns)]
+    start_id = min((span.id for span in state.spans if span.start_ns >= since_ns), default=None)
+    return list_candidate_faults(state.spans, periods, start_id)
 
 
 def _find_end_of_startup_ns(state: ClusterState, now_ns: int) -> int:
@@ -64,12 +90,12 @@ def _add_memberships(outcome: Outcome, state: ClusterState, started_ns: int) -> 
     )
 
 
-def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> Outcome:
+def _add_measurements(outcome: Outcome, session: Simulation, events: list[Event], *, since_ns: int) -> Outcome:
     """Add the figures that spans don't have. Waits are measured from `since_ns` on."""
     state = session.cursor.state
-    now_ns = session.world.now_ns
-    session.history.update(now_ns)
-    events = session.history.measured_events
+    now_ns = session.cursor_time_ns
+    hangs = [span for span in select_spans(state.spans, *_HANG_STATES) if not span.has_ended(since_ns)]
+    longest_hang_ns = max((hang.get_duration_ns(now_ns) for hang in hangs), default=0)
     margins_s = {}
     for nodeid, margin_s in sorted(measure_watchdog_margins_s(events, now_ns).items()):
         node = state.nodes[nodeid]
@@ -80,12 +106,11 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     timeouts_s = {node.info.name: node.token_ms / 1000 for node in state.nodes.values()}
     return replace(
         outcome,
-        not_modeled=list_omissions(state),
         has_ha=session.world.has_ha,
         downtime_s=dict.fromkeys(sorted(state.guests), 0.0) | outcome.downtime_s,
         watchdog_margin_s=min(survivor_margins_s, default=None),
         watchdog_margins_s=margins_s,
-        writes=measure_writes(events, since_ns, now_ns, has_ha=session.world.has_ha),
+        writes=measure_writes(events, since_ns, now_ns, has_ha=session.world.has_ha, longest_hang_ns=longest_hang_ns),
         longest_token_wait_s=session.history.series.token_waits.get_peak(min(since_ns, now_ns), now_ns) / SECOND,
         token_timeout_s=min(timeouts_s.values()),
         token_timeouts_s=timeouts_s,

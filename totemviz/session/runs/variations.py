@@ -1,17 +1,21 @@
-"""Variations of a scenario, with another seed, other timing, or another level of the write-ahead log.
+"""The repetitions of a scenario, which have other timing, other levels of the write-ahead log, or another seed.
 
-Each *repetition* shifts the faults within the 10-second cycle of the HA daemons (an *HA round*), because the result can
-depend on their timing. For the same reason, it sets the write-ahead log to another level when a disk fault begins.
+There is only one sequence of repetitions. A close call, `--runs`, and a dial all take their runs from its start, so
+they can't disagree. Repetition 0 is the scenario itself.
+
+The first `MAX_RUNS` repetitions look for the worst case. They keep the seed, which sets the timing of the HA daemons,
+and move the faults evenly through the 10-second cycle of those daemons (an *HA round*). The later ones also change the
+seed.
 """
 
-from collections.abc import Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from totemviz.model.outcomes.close_calls import MAX_RUNS
 from totemviz.protocols.ha.daemon_base import ROUND_S
-from totemviz.session.runs.wal_levels import add_fills, list_fills
-from totemviz.sim.interventions import Intervention
-from totemviz.sim.interventions.disks import NEARLY_FULL_PERCENT, FillWal
+from totemviz.session.runs.wal_levels import list_faults_without_level, list_fills
+from totemviz.sim.interventions.disks import FillWal
 from totemviz.sim.scenario import DEFAULT_STOP_AFTER, Scenario
 from totemviz.units import MS, SECOND, Duration
 
@@ -19,60 +23,57 @@ _SEED_LIMIT = 2**63
 """Seeds must fit in a TOML integer."""
 
 SHIFT_STEP_MS = 6181
-"""An HA round divided by the golden ratio, so that the shifts stay far apart. The seed also shifts the HA rounds."""
+"""An HA round divided by the golden ratio, so that any number of shifts stay far apart."""
 
-SWEEP_RUNS = 7
-"""The usual number of runs for `sweep_timing`."""
-
-_DISK_SWEEP_ROUNDS = 3
+_DISK_CYCLE_ROUNDS = 3
 """These rounds span the ext4 `DIRTY_EXPIRE_NS`, because writeback to a busy disk prolongs a running checkpoint."""
 
-_WAL_PERCENT_PER_S = 0.25
-"""About how fast the HA daemons of three nodes fill the write-ahead log."""
 
+class Variation(NamedTuple):
+    """How a repetition differs from its scenario.
 
-def get_shift_ns(repetition: int) -> int:
-    """Return the time by which a repetition postpones the faults, which is less than an HA round."""
-    return (repetition * SHIFT_STEP_MS * MS) % (ROUND_S * SECOND)
-
-
-def list_repetition_fills(scenario: Scenario, repetition: int) -> tuple[FillWal, ...]:
-    """Return the actions with which a repetition sets the level of the write-ahead log, before they are postponed.
-
-    Repetition 0 keeps the level, which starts nearly empty, and repetition 1 has a nearly full log. Each later one
-    halves the largest remaining gap (50%, 75%, 25%, and so on), so any number of runs covers the levels evenly.
+    Attributes:
+        shift_ns: The time by which the faults are postponed.
+        fills: The actions that set the level of the write-ahead log, before they are postponed.
     """
+
+    seed: int
+    shift_ns: int
+    fills: tuple[FillWal, ...]
+
+    def apply(self, scenario: Scenario) -> Scenario:
+        """Return the varied scenario. The fills follow its own interventions, as they would with `--fault`."""
+        filled = replace(scenario, seed=self.seed, interventions=(*scenario.interventions, *self.fills))
+        return shift_interventions(filled, self.shift_ns)
+
+
+def choose_variation(scenario: Scenario, repetition: int) -> Variation:
+    """Return the seed, the timing, and the log levels of one of a scenario's repetitions."""
     if repetition == 0:
-        return ()
-    digits = f"{repetition - 1:b}"
-    free_share = int(digits[::-1], 2) / 2 ** len(digits)  # This is the van der Corput sequence.
-    return list_fills(scenario.interventions, min(round(100 * (1 - free_share), 1), NEARLY_FULL_PERCENT))
+        return Variation(scenario.seed, 0, ())
+    seeks_worst = repetition < MAX_RUNS
+    keeps_seed = seeks_worst and not _is_random(scenario)
+    seed = scenario.seed if keeps_seed else (scenario.seed + repetition) % _SEED_LIMIT
+    rounds = _DISK_CYCLE_ROUNDS if list_faults_without_level(scenario.interventions) else 1
+    shift_ns = rounds * (repetition * SHIFT_STEP_MS * MS % (ROUND_S * SECOND))
+    return Variation(seed, shift_ns, list_fills(scenario.interventions, _spread(repetition), seeks_worst=seeks_worst))
+
+
+def _is_random(scenario: Scenario) -> bool:
+    """Return whether chance decides the fate of packets. With the same seed, the same pings would be lost again."""
+    is_network_random = bool(scenario.network.loss_percent or scenario.network.jitter)
+    return is_network_random or any(action.is_random for action in scenario.interventions)
+
+
+def _spread(number: int) -> float:
+    """Return 1/2, 1/4, 3/4, 1/8, and so on, which is the van der Corput sequence. Each value halves the largest gap."""
+    digits = f"{number:b}"
+    return float(int(digits[::-1], 2) / 2 ** len(digits))
 
 
 def vary_scenario(scenario: Scenario, repetition: int) -> Scenario:
-    """Return a scenario with the seed, timing, and log level of one of its repetitions. Repetition 0 changes none."""
-    filled = add_fills(scenario, list_repetition_fills(scenario, repetition))
-    shifted = shift_interventions(filled, get_shift_ns(repetition))
-    return replace(shifted, seed=(scenario.seed + repetition) % _SEED_LIMIT)
-
-
-def sweep_timing(scenario: Scenario, faults: Sequence[Intervention], count: int) -> list[tuple[int, Scenario]]:
-    """Return (shift in nanoseconds, scenario) for `count` runs that look for the worst timing of a scenario.
-
-    The runs share a seed, which sets the timing of the HA daemons, and move the interventions through an HA round in
-    even steps. Disk faults among `faults` get a nearly full log. The steps then spread over the kernel's writeback
-    cycle, and still cover each part of a round unless `count` is a multiple of `_DISK_SWEEP_ROUNDS`.
-    """
-    fills = list_fills(faults)
-    period_ms = (_DISK_SWEEP_ROUNDS if fills else 1) * ROUND_S * 1000
-    runs = []
-    for step in range(count):
-        shift_ms = round((step + 0.5) * period_ms / count)  # The caller already has a run without a shift.
-        # A fault at time 0 can't be postponed, but a lower level postpones its checkpoint.
-        percent = round(NEARLY_FULL_PERCENT - _WAL_PERCENT_PER_S * shift_ms / 1000, 1)
-        filled = add_fills(scenario, [fill if fill.at else replace(fill, percent=percent) for fill in fills])
-        runs.append((shift_ms * MS, shift_interventions(filled, shift_ms * MS)))
-    return runs
+    """Return the scenario of a repetition."""
+    return choose_variation(scenario, repetition).apply(scenario)
 
 
 def shift_interventions(scenario: Scenario, shift_ns: int) -> Scenario:

@@ -46,7 +46,10 @@ def create_handout(session: Simulation, talk: Talk) -> Scenario:
     for branch in others:
         parent, forked_at = _find_fork(branch, ends)
         saved = _cut_branch(branch, ends[branch])
-        branches.append(replace(saved, name=names[branch], parent=names[parent or root], forked_at=forked_at))
+        seed = None if branch.scenario.seed == root.scenario.seed else branch.scenario.seed
+        branches.append(
+            replace(saved, name=names[branch], parent=names[parent or root], forked_at=forked_at, seed=seed)
+        )
 
     saved_talk = serialize_talk(talk)
     chapters = tuple(

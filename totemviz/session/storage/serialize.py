@@ -52,6 +52,7 @@ def serialize_session(session: Simulation) -> Scenario:
                 cursor_time=Duration(time_ns) if is_between_events else None,
                 until=Duration(branch.world.now_ns),
                 host_model=None if is_root else scenario.host_model,
+                seed=None if scenario.seed == session.branch_tree.branches[0].scenario.seed else scenario.seed,
                 interventions=() if is_root else scenario.interventions,
                 is_what_if=branch.is_what_if,
                 created_by_intervention=branch.created_by_intervention,
@@ -242,7 +243,8 @@ def extract_current_branch(scenario: Scenario) -> Scenario:
 
 def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenario:
     model = saved.host_model or base_scenario.host_model
-    return msgspec.structs.replace(base_scenario, interventions=saved.interventions, host_model=model)
+    seed = base_scenario.seed if saved.seed is None else saved.seed
+    return msgspec.structs.replace(base_scenario, interventions=saved.interventions, host_model=model, seed=seed)
 
 
 def with_origin(scenario: Scenario, origin: SavedOrigin) -> Scenario:

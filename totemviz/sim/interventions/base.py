@@ -1,6 +1,6 @@
 """The base class for interventions, and the checks that several interventions share."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple, Self
 
 import msgspec
@@ -134,6 +134,10 @@ class Intervention(
         """
         return msgspec.structs.replace(self, after_event=_NO_POSITION, after_step=_NO_POSITION)
 
+    def adapt_to(self, actions: Sequence[Intervention]) -> Self:
+        """Return the intervention as it applies among all `actions` of a run. Most don't depend on the others."""
+        return self
+
     @property
     def action_name(self) -> str:
         """The value of `action` in a scenario file, such as `power_loss`."""
@@ -159,6 +163,7 @@ class Intervention(
             with_previous=self.with_previous,
             no_effect_reason=reason,
             restores_setting=world is not None and self.restores_setting(world),
+            assumption="" if world is None else self.name_assumption(world),
         )
 
     def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
@@ -167,6 +172,10 @@ class Intervention(
 
     def explain_delayed_effect(self, world: SimulationApi) -> str:
         """Return why the change takes effect only later, or "" if it acts now or a status already shows the delay."""
+        return ""
+
+    def name_assumption(self, world: SimulationApi) -> str:
+        """Return what the intervention assumes about `world`, as a name for `describe_assumption`, or ""."""
         return ""
 
     def restores_setting(self, world: SimulationApi) -> bool:

@@ -1,10 +1,14 @@
 """Disk faults and disk load."""
 
-from typing import TYPE_CHECKING, Literal
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Literal, Self
 
-from totemviz.events.events import DiskWrittenBack, EventId
+from msgspec.structs import replace
+
+from totemviz.events.events import DiskWrittenBack, EventId, FileSystem
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES, DiskIo
+from totemviz.sim.host.threads import PMXCFS, HostModel
 from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
 from totemviz.units import SECOND, Duration
@@ -21,17 +25,54 @@ _NO_DISK_FAULT = NoEffect("the disk has no fault")
 
 
 class DiskFault(Intervention, frozen=True, kw_only=True):
-    """The base class for the interventions that can impair the disk of `node`. Most also apply while it is off."""
+    """The base class for the interventions that can impair the disk of `node`. Most also apply while it is off.
+
+    pmxcfs calls fsync only in a checkpoint, which runs when the write-ahead log is full. A simulation starts with a
+    nearly empty log, so a fault could be over before any fsync meets it. Therefore, the log is nearly full when a fault
+    that affects fsync begins, unless `keep_wal` is true or a `fill_wal` has given the level.
+    """
 
     node: int
+    keep_wal: bool = False
 
     @property
     def affects_fsync(self) -> bool:
         return True
 
+    @property
+    def arguments(self) -> dict[str, object]:
+        return {name: value for name, value in super().arguments.items() if name != "keep_wal"}
+
     def explain_delayed_effect(self, world: SimulationApi) -> str:
         host = world.hosts[self.node]
         return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
+
+    def adapt_to(self, actions: Sequence[Intervention]) -> Self:
+        """Return a copy that keeps the log if a `fill_wal` has set its level since the node's previous disk fault."""
+        own_faults = (action for action in actions if isinstance(action, DiskFault) and action.node == self.node)
+        previous_ns = max((fault.at for fault in own_faults if fault.at < self.at), default=-1)
+        own_fills = (action for action in actions if isinstance(action, FillWal) and action.node == self.node)
+        is_level_given = any(previous_ns < fill.at <= self.at for fill in own_fills)
+        return replace(self, keep_wal=True) if is_level_given else self
+
+    def name_assumption(self, world: SimulationApi) -> str:
+        return "full_wal" if self._fills_wal(world) else ""
+
+    def _fills_wal(self, world: SimulationApi) -> bool:
+        """Return whether the fault begins with a nearly full log. A pmxcfs that is already stalled can't fill it."""
+        host = world.hosts[self.node]
+        can_write = host.pmxcfs is not None and not host.processes.threads[PMXCFS].is_stalled
+        is_starting = world.now_ns < _get_opening_ns(world, self.node)
+        return self.affects_fsync and not self.keep_wal and (can_write or is_starting)
+
+    def apply(self, world: SimulationApi, event: EventId) -> None:
+        self._impair(world, event)
+        if self._fills_wal(world):
+            FillWal(node=self.node, percent=NEARLY_FULL_PERCENT, exact=True).apply(world, event)
+
+    def _impair(self, world: SimulationApi, event: EventId) -> None:
+        """Change the disk. Subclasses override this method, and `apply` calls it."""
+        raise NotImplementedError
 
 
 class StallDisk(DiskFault, frozen=True, kw_only=True, tag="stall_disk"):
@@ -44,7 +85,7 @@ class StallDisk(DiskFault, frozen=True, kw_only=True, tag="stall_disk"):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return self._explain_zero_duration(self.duration, plan)
 
-    def apply(self, world: SimulationApi, event: EventId) -> None:
+    def _impair(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.stall(int(self.duration), event)
 
 
@@ -68,7 +109,7 @@ class SetDiskProfile(DiskFault, frozen=True, kw_only=True, tag="set_disk"):
     def restores_setting(self, world: SimulationApi) -> bool:
         return get_profile(self.profile).name == world.hosts[self.node].info.disk
 
-    def apply(self, world: SimulationApi, event: EventId) -> None:
+    def _impair(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
 
 
@@ -86,7 +127,7 @@ class AddDiskLoad(DiskFault, frozen=True, kw_only=True, tag="disk_load"):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return self._explain_zero_duration(self.duration, plan)
 
-    def apply(self, world: SimulationApi, event: EventId) -> None:
+    def _impair(self, world: SimulationApi, event: EventId) -> None:
         if world.hosts[self.node].processes.powered:
             world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
@@ -107,12 +148,18 @@ class InjectDiskFault(DiskFault, frozen=True, kw_only=True, tag="disk_fault"):
     def affects_fsync(self) -> bool:
         return self.fault not in ("full", "io_error")  # These fail the write, which comes before any fsync.
 
+    def _fills_wal(self, world: SimulationApi) -> bool:
+        # In the recordings, a hung ext4 disk blocks pmxcfs within seconds, in a write.
+        host = world.hosts[self.node]
+        can_block_write = host.disk.filesystem is FileSystem.EXT4 and host.processes.model is HostModel.MEASURED
+        return super()._fills_wal(world) and not (self.fault == "stuck" and can_block_write)
+
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if self.fault == "slow" and self.factor == 1 and not plan.follows(self.action_name):
             return "a factor of 1 doesn't slow down the disk; use a larger factor"
         return ""
 
-    def apply(self, world: SimulationApi, event: EventId) -> None:
+    def _impair(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
 
 
@@ -121,6 +168,9 @@ class FillWal(Intervention, frozen=True, kw_only=True, tag="fill_wal"):
 
     No data changes. When the log is full, the next change makes pmxcfs run a checkpoint, which calls fsync. A log
     that is already fuller is left unchanged, unless `exact` is true.
+
+    This gives the level for the node's next disk fault. Otherwise, the log is nearly full when a fault that affects
+    fsync begins, except for a stuck ext4 disk in the measured model. With `keep_wal`, a fault leaves the log as it is.
     """
 
     needs_power = True
@@ -139,11 +189,16 @@ class FillWal(Intervention, frozen=True, kw_only=True, tag="fill_wal"):
             return host.disk.fill_wal(pages)
 
         # For a fault that begins at the start of the run, wait until pmxcfs has opened its database.
-        opened_ns = host.settings.pmxcfs_delay_ns + SECOND
+        opened_ns = _get_opening_ns(world, self.node)
         if self.exact and world.now_ns < opened_ns:
             world.scheduler.at(opened_ns, host.processes.post_pmxcfs, event, fill)
         else:
             host.processes.post_pmxcfs(event, fill)
+
+
+def _get_opening_ns(world: SimulationApi, nodeid: int) -> int:
+    """Return the time by which a node's first pmxcfs has opened its database."""
+    return world.hosts[nodeid].settings.pmxcfs_delay_ns + SECOND
 
 
 class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):

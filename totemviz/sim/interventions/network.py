@@ -288,9 +288,14 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return _explain_missing_link(plan) or self._explain_zero_duration(self.duration, plan)
 
+    def name_assumption(self, world: SimulationApi) -> str:
+        return "separate_switches" if self._has_spare_link(world) else ""
+
+    def _has_spare_link(self, world: SimulationApi) -> bool:
+        return len(world.conf.links) > 1 and not self.all_switches and world.knet is not None
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        has_spare_link = len(world.conf.links) > 1 and not self.all_switches
-        knet = world.knet if has_spare_link else None
+        knet = world.knet if self._has_spare_link(world) else None
 
         def is_cut(*pair: int) -> bool:
             is_affected = not self.node or self.node in pair

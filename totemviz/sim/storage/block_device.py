@@ -88,7 +88,7 @@ class BlockDevice:
         if self.is_saturated(start_ns):
             round_trips = SYNC_ROUND_TRIPS if sync else 1 + self._rng.randrange(MAX_CREATE_ROUND_TRIPS)
             bytes_per_us = self.profile.transfer_mb_per_second
-            request_ns = BACKUP_REQUEST_BYTES * US // bytes_per_us
+            request_ns = int(BACKUP_REQUEST_BYTES * US // bytes_per_us)
             return round_trips * REQUESTS_IN_FLIGHT * request_ns
         if sync and self.guests_until_ns > start_ns:
             return SYNC_ROUND_TRIPS * REQUESTS_IN_FLIGHT * self.profile.sync_median_ns

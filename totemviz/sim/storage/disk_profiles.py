@@ -55,9 +55,14 @@ class DiskProfile(msgspec.Struct, frozen=True):
     stalls_per_million_syncs: int = 0
     stall_min_ns: int = 0
     stall_max_ns: int = 0
-    transfer_mb_per_second: int = 100
+    transfer_mb_per_second: float = 100
     power_loss_protection: bool = False
     is_speed_guessed: bool = False
+
+    @property
+    def write_speed(self) -> str:
+        """The transfer rate in MB/s as text, without the unit."""
+        return f"{self.transfer_mb_per_second:.7g}"
 
     def sample_sync_ns(self, rng: Random) -> int:
         """Return a random sync latency in nanoseconds, which is at least 1.
@@ -106,32 +111,64 @@ MAX_FSYNCS_PER_SECOND = 100_000
 HIGH_FSYNCS_PER_SECOND = 1_000
 """Higher rates require a fast NVMe SSD or a protected cache. On other disks, they suggest that flushes are skipped."""
 
-_FSYNC_RATE = re.compile(
-    r"(?:(?P<disk_type>\S+) at )?"
-    r"(?P<rate>[0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?"
-    r"(?: and (?P<mb_per_second>[1-9][0-9]{0,4}) MB/s)?"
-)
+MIN_MB_PER_SECOND = Decimal("0.1")
+MAX_MB_PER_SECOND = 99_999
+
+_FIGURES = re.compile(r"(?:(?P<disk_type>\S+) at )?(?P<rate>[0-9][0-9.,]*)(?: fsyncs/s)?(?: and (?P<speed>.*))?")
+_RATE = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9})?")
+_PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*(\S+)")
+# In many locales, dd prints a decimal comma. It never prints three decimals, which could be mistaken for thousands.
+_SPEED = re.compile(r"(?P<number>[0-9]{1,9}(?:[.,][0-9]{1,2})?)(?: ?(?P<prefix>[kMG])B/s)?")
+_MB_BY_PREFIX = {"k": Decimal("0.001"), "M": Decimal(1), "G": Decimal(1000)}
 
 
 def get_profile(name: str) -> DiskProfile:
     """Return the profile with this name. The name can also be the FSYNCS/SECOND figure that `pveperf` reports.
 
-    The name can include the disk type, as in `hdd-2.5 at 33 fsyncs/s`, or the write speed, as in `33 fsyncs/s and 90
-    MB/s`.
+    The name can include the disk type, as in `hdd-2.5 at 33 fsyncs/s`, or the write speed as `dd` prints it, as in `33
+    fsyncs/s and 9.5 MB/s`.
 
     Raises:
-        ValueError: The name is unknown, or the figure is out of range.
+        ValueError: The name is unknown, or a figure is invalid.
     """
     if name in DISK_PROFILES:
         return DISK_PROFILES[name]
-    if match := _FSYNC_RATE.fullmatch(name):
-        rate = float(match["rate"])
-        disk_type = match["disk_type"] or ""
-        if 1 <= rate <= MAX_FSYNCS_PER_SECOND and disk_type in ("", *DISK_PROFILES):
-            return _create_profile(round(rate), disk_type, int(match["mb_per_second"] or 0))
+    match = _FIGURES.fullmatch(name)
+    if match is None or match["disk_type"] not in (None, *DISK_PROFILES):
+        raise ValueError(
+            f"unknown disk type {name!r}. Use one of {', '.join(DISK_PROFILES)}, or the FSYNCS/SECOND figure from "
+            f"pveperf (1 to {MAX_FSYNCS_PER_SECOND})"
+        )
+    mb_per_second = None if match["speed"] is None else _parse_speed(match["speed"])
+    return _create_profile(_parse_rate(match["rate"]), match["disk_type"] or "", mb_per_second)
+
+
+def parse_pveperf(text: str, write_speed: str) -> DiskProfile:
+    """Return the profile for the output of `pveperf`, or only its FSYNCS/SECOND figure, and a speed from `dd`.
+
+    Raises:
+        ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.
+    """
+    rates = _PVEPERF_RATE.findall(text) or [text.strip()]
+    if len(rates) > 1:
+        raise ValueError("there are several fsync rates. Paste the output of only one run of pveperf")
+    return _create_profile(_parse_rate(rates[0]), "", _parse_speed(write_speed))
+
+
+def _parse_rate(text: str) -> int:
+    if not _RATE.fullmatch(text) or not 1 <= float(text) <= MAX_FSYNCS_PER_SECOND:
+        raise ValueError(f"the fsync rate is invalid. Use a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 33.18")
+    return round(float(text))
+
+
+def _parse_speed(text: str) -> float:
+    """Return a write speed in MB/s, which is also the default unit of `text`."""
+    if match := _SPEED.fullmatch(text.strip()):
+        speed = round(Decimal(match["number"].replace(",", ".")) * _MB_BY_PREFIX[match["prefix"] or "M"], 2)
+        if MIN_MB_PER_SECOND <= speed <= MAX_MB_PER_SECOND:
+            return float(speed)
     raise ValueError(
-        f"unknown disk type {name!r}. Use one of {', '.join(DISK_PROFILES)}, or the FSYNCS/SECOND figure from "
-        f"pveperf (1 to {MAX_FSYNCS_PER_SECOND})"
+        f"the write speed is invalid. Use {MIN_MB_PER_SECOND} to {MAX_MB_PER_SECOND} MB/s, such as 9.5 MB/s"
     )
 
 
@@ -147,8 +184,8 @@ def find_profile_error(name: str) -> str:
 def find_similar_profile(fsync_per_second: int) -> DiskProfile:
     """Return the predefined profile whose fsync rate is closest to `fsync_per_second`, which must be positive.
 
-    Rates are compared by their ratio. The `network` and `sd-card` profiles are never chosen, so that a lower fsync rate
-    never implies a higher transfer rate.
+    Rates are compared by their ratio. The `network` and `sd-card` profiles are never chosen, because a rate alone
+    doesn't suggest their kinds of stalls.
     """
 
     def get_ratio(profile: DiskProfile) -> float:
@@ -158,15 +195,27 @@ def find_similar_profile(fsync_per_second: int) -> DiskProfile:
     return min(candidates, key=get_ratio)
 
 
-def _create_profile(fsync_per_second: int, disk_type: str, mb_per_second: int) -> DiskProfile:
+def _guess_mb_per_second(fsync_per_second: int) -> float:
+    """Return the lowest write speed among the types with at least half of this fsync rate, or else the highest speed.
+
+    The guess is cautious because the write speed decides what a backup does, and the fsync rate predicts it poorly.
+    """
+    profiles = DISK_PROFILES.values()
+    comparable = [profile for profile in profiles if 2 * profile.fsync_per_second >= fsync_per_second]
+    highest = max(profile.transfer_mb_per_second for profile in profiles)
+    return min((profile.transfer_mb_per_second for profile in comparable), default=highest)
+
+
+def _create_profile(fsync_per_second: int, disk_type: str, mb_per_second: float | None) -> DiskProfile:
     """Create a profile by scaling the latencies of a base profile to match an fsync rate.
 
-    The base profile is `disk_type` if given, or the most similar profile otherwise. If `mb_per_second` is 0, the base
-    profile also supplies the transfer rate.
+    The base profile is `disk_type` if given, or the most similar profile otherwise. Without `mb_per_second`, the
+    transfer rate is that of `disk_type`, or else a guess.
     """
     prefix = f"{disk_type} at " if disk_type else ""
-    suffix = f" and {mb_per_second} MB/s" if mb_per_second else ""
+    suffix = f" and {mb_per_second:.7g} MB/s" if mb_per_second else ""
     similar = DISK_PROFILES.get(disk_type) or find_similar_profile(fsync_per_second)
+    default_speed = similar.transfer_mb_per_second if disk_type else _guess_mb_per_second(fsync_per_second)
     latencies_ns = {
         field: getattr(similar, field) * similar.fsync_per_second // fsync_per_second
         for field in ("sync_median_ns", "sync_p99_ns", "stall_min_ns", "stall_max_ns")
@@ -177,7 +226,7 @@ def _create_profile(fsync_per_second: int, disk_type: str, mb_per_second: int) -
         title=f"Disk with {fsync_per_second:,} fsyncs/s",
         short_title="Your disk",
         fsync_per_second=fsync_per_second,
-        transfer_mb_per_second=mb_per_second or similar.transfer_mb_per_second,
+        transfer_mb_per_second=mb_per_second or default_speed,
         is_speed_guessed=not (disk_type or mb_per_second),
         **latencies_ns,
     )

@@ -95,8 +95,24 @@ class SelectedNode(OpenThing):
 
 
 @dataclass(eq=False)
+class PendingRepeats(OpenThing):
+    """The repeats of a close call, while they are being simulated."""
+
+    screen: ScreenApi
+
+    hint = KeyHint("back", "cancel repeats", HIGH_PRIORITY)
+
+    @property
+    def is_open(self) -> bool:
+        return self.screen.second_run.is_pending
+
+    def close(self) -> None:
+        self.screen.second_run.cancel()
+
+
+@dataclass(eq=False)
 class OpenSecondRun(OpenThing):
-    """The branch with the second run of a disk fault."""
+    """The branch with the second run of a close call."""
 
     screen: ScreenApi
 

@@ -16,10 +16,13 @@ from totemviz.events.incremental_index import MAX_EVENTS_PER_SYNC
 from totemviz.formatting import protect_spaces
 from totemviz.jobs import Job, scale_progress
 from totemviz.model.narration.formatting import format_clock, format_host
+from totemviz.model.outcomes.verdict import NO_VERDICT_TEXT, VerdictText
+from totemviz.model.outcomes.verdict_text import describe_verdict
 from totemviz.model.steps.layers import PICTURE_LAYERS
-from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.step import Step
 from totemviz.sanitize import escape_controls
-from totemviz.session.runs.second_run import plan_second_run, second_run_job
+from totemviz.session.runs.close_calls import extract_question, repeat_close_call_job
+from totemviz.session.runs.outcome import measure_outcome
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.storage.handout import create_handout, trim_chapter
@@ -152,10 +155,10 @@ def _render_chapter_job(session: Session, chapter: Chapter) -> Job[_Section]:
         draw = _prepare_picture(viewer, stepper.step, look)
         for name, size in sizes.items():
             canvases[name].append(draw(*size))
-        lead = yield from _describe_second_run_job(session, chapter, index, stepper.step)
+        repeats = yield from _describe_repeats_job(session, chapter, index, stepper.step)
         state = viewer.cursor.state
         clock = format_clock(state, viewer.cursor_time_ns) if state.has_times else ""
-        sentences = [protect_spaces(NUMBER_WITH_UNIT, sentence) for sentence in stepper.describe(lead)]
+        sentences = [protect_spaces(NUMBER_WITH_UNIT, sentence) for sentence in stepper.describe(repeats)]
         captions.append(_Caption(clock, sentences, chapter.get_note(index)))
         yield number / len(chapter.slide_indexes) / 2
 
@@ -190,12 +193,13 @@ def _prepare_picture(viewer: Session, step: Step | None, look: Look) -> Callable
     return draw
 
 
-def _describe_second_run_job(session: Session, chapter: Chapter, index: int, step: Step | None) -> Job[list[str]]:
-    """Return a job that finds the sentences with which the outcome of a disk fault begins, as it does on the screen."""
-    if not isinstance(session, Simulation) or step is None or step.kind is not StepKind.OUTCOME or not step.experiment:
-        return []
+def _describe_repeats_job(session: Session, chapter: Chapter, index: int, step: Step | None) -> Job[VerdictText]:
+    """Return a job that repeats the close call of an outcome, and describes the result as the screen does."""
+    if not isinstance(session, Simulation) or step is None or step.experiment is None or step.experiment.is_brief:
+        return NO_VERDICT_TEXT
+    since_ns = step.experiment.start_ns
     with borrow_cursor(session):
         go_to_step(session, chapter, index)
-        plan = plan_second_run(session, step.experiment.start_ns)
-        second_run = None if plan is None else (yield from second_run_job(plan))
-        return second_run.describe(lambda name: format_host(session.cursor.state, name)) if second_run else []
+        question = extract_question(session, since_ns)
+        outcomes = yield from repeat_close_call_job(question, [measure_outcome(session, since_ns)])
+        return describe_verdict(outcomes, lambda name: format_host(session.cursor.state, name))

@@ -251,6 +251,10 @@ def on_host_link_changed(state: ClusterData, event: ev.Event, body: ev.HostLinkC
 def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -> None:
     """Record the new properties of a simulated link."""
     state.links[body.source, body.target] = body
+    way_back = state.links.get((body.target, body.source))
+    if body.source in state.nodes and body.target in state.nodes:  # The QNetd host can be far away.
+        round_trip_ns = sum(link.delay_ns + link.jitter_ns for link in filter(None, [body, way_back]))
+        state.longest_round_trip_ns = max(state.longest_round_trip_ns, round_trip_ns)
 
 
 def on_qnetd_connections_changed(state: ClusterData, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:

@@ -22,7 +22,10 @@ MAX_SETTLING_NS = 600 * SECOND
 """The longest time to wait after the last fault. Some clusters never settle, for example with heavy packet loss."""
 
 MIN_OBSERVATION_NS = 120 * SECOND
-"""The minimum time to observe an erratic fault. A quiet minute doesn't prove that the fault is harmless."""
+"""The minimum time to observe an erratic fault after the last action. A quiet minute doesn't prove it harmless."""
+
+LONG_OBSERVATION_NS = 900 * SECOND
+"""The time to observe an intermittent fault that never ends, unless it has already fenced a node."""
 
 MAX_SHUTDOWN_NS = 2400 * SECOND
 """The longest time to wait for a node to shut down. systemd forces a shutdown after 30 minutes."""
@@ -52,8 +55,11 @@ def has_settled(state: ClusterData, faults_end_ns: int, now_ns: int) -> bool:
     if erratic := list_erratic_faults(state, now_ns):
         if now_ns < faults_end_ns + MIN_OBSERVATION_NS:
             return False
-        if _has_fenced_all(state, since_ns=min(fault.start_ns for fault in erratic)):
+        fenced = _collect_fenced(state, since_ns=min(fault.start_ns for fault in erratic))
+        if fenced == state.nodes.keys():  # The fault has no new effects.
             return True
+        if not fenced and _is_intermittent(state, erratic) and _get_age_ns(erratic, now_ns) < LONG_OBSERVATION_NS:
+            return False
     if now_ns >= faults_end_ns + MAX_SETTLING_NS:
         return True
     return now_ns >= _predict_last_effect_ns(state, faults_end_ns, now_ns) + QUIET_NS
@@ -94,10 +100,24 @@ def list_erratic_faults(state: ClusterData, now_ns: int) -> list[Span]:
     return [span for span in problems if span.row.is_erratic and (span.node, span.status.part) not in idle_disks]
 
 
-def _has_fenced_all(state: ClusterData, *, since_ns: int) -> bool:
-    """Return whether every node has been fenced. After that, an erratic fault has no new effects."""
-    fences = (span for span in select_spans(state.spans, State.FENCED) if span.start_ns >= since_ns)
-    return collect_nodes(fences) == state.nodes.keys()
+def measure_observation_s(state: ClusterData, now_ns: int) -> float | None:
+    """Return for how long the erratic faults that still continue have been observed, or None if there are none."""
+    erratic = list_erratic_faults(state, now_ns)
+    return _get_age_ns(erratic, now_ns) / SECOND if erratic else None
+
+
+def _get_age_ns(faults: list[Span], now_ns: int) -> int:
+    return now_ns - max(fault.start_ns for fault in faults)
+
+
+def _is_intermittent(state: ClusterData, erratic: list[Span]) -> bool:
+    """Return whether any of the faults is more than a constant delay, whose effects don't wait for bad luck."""
+    has_jitter = any(link.jitter_ns for link in state.links.values())
+    return has_jitter or any(fault.state is not State.DELAYED for fault in erratic)
+
+
+def _collect_fenced(state: ClusterData, *, since_ns: int) -> set[int]:
+    return collect_nodes(span for span in select_spans(state.spans, State.FENCED) if span.start_ns >= since_ns)
 
 
 def _awaits_fsync(state: ClusterData, now_ns: int) -> bool:

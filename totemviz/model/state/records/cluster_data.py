@@ -98,6 +98,8 @@ class ClusterData:
 
     links: dict[tuple[int, int], ev.LinkChanged] = field(default_factory=dict)
     """The latest change of each link that was ever changed, by (source node ID, target node ID)."""
+    longest_round_trip_ns: int = 0
+    """The longest round trip that the simulated links between two nodes have had, including their jitter."""
     host_links: dict[tuple[int, int, int], ev.Event] = field(default_factory=dict)
     """The latest change of each knet link, by (node ID, peer's node ID, link number)."""
     best_links: dict[tuple[int, int], int] = field(default_factory=dict)

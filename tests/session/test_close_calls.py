@@ -1,0 +1,156 @@
+"""Tests for close calls: which runs get repeats, and what the answer then says."""
+
+import json
+import shlex
+from functools import cache
+
+import pytest
+from msgspec.structs import replace
+
+import totemviz
+from tests.commands import run_totemviz
+from tests.sim.first_runs import LUCKY_PAUSE, finish_first_run, measure_first_run
+from totemviz.errors import SimulationLimitError
+from totemviz.model.outcomes.close_calls import find_second_run, judge_run, judge_runs, needs_repeat
+from totemviz.model.outcomes.verdict_text import describe_verdict
+from totemviz.session.runs import close_calls
+
+
+@cache
+def get_healthy_outcome():
+    return measure_first_run(totemviz.simulate(faults=["send node=1 at=3s"]).advance("100ms"))
+
+
+def make_outcome(**changes):
+    outcome = replace(get_healthy_outcome(), **changes)
+    return replace(outcome, verdict=judge_run(outcome, [], None))
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({"watchdog_margin_s": 24.9}, True),
+        ({"watchdog_margin_s": 25.1}, False),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 25}}}, True),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 24}}}, False),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 70}}, "fenced": ("pve3",)}, False),
+        ({"states_s": {"lossy": {"pve3": 900}, "removed": {"pve3": 2}}}, True),
+        ({"states_s": {"lossy": {"pve3": 900}, "token_lost": {"pve3": 0}}}, False),
+        ({"states_s": {"off": {"pve3": 900}, "removed": {"pve3": 900}}}, False),
+        ({"states_s": {"lossy": {"pve3": 900}, "removed": {"pve3": 2}}, "fenced": ("pve1", "pve2", "pve3")}, False),
+    ],
+)
+def test_what_makes_a_close_call(changes, expected):
+    assert needs_repeat([make_outcome(**changes)]) is expected
+
+
+def test_repeats_stop_after_eight_runs_or_at_another_fencing():
+    first = make_outcome(watchdog_margin_s=10, fenced=("pve3",))
+    closer = make_outcome(watchdog_margin_s=2, fenced=("pve3",))
+    worse = make_outcome(fenced=("pve1", "pve3"))
+    assert [needs_repeat([first] * count) for count in (7, 8)] == [True, False]
+    assert not needs_repeat([first, closer, worse])
+
+    runs = [first, closer, worse, make_outcome(fenced=("pve1", "pve2", "pve3"))]
+    verdict = judge_runs(runs)
+    assert (verdict.fenced, verdict.runs, verdict.watchdog_margin_s) == (("pve1", "pve3"), 3, 2)
+    assert find_second_run(runs) == 2
+    assert describe_verdict(runs).worse_result == "pve1 and pve3 can be fenced."
+    assert find_second_run([first, closer, make_outcome()]) is None
+
+
+def test_second_run_can_be_worse_without_a_fencing():
+    runs = [make_outcome(watchdog_margin_s=10), make_outcome(without_quorum_s={"pve2": 3}), make_outcome()]
+    assert find_second_run(runs) == 1
+    assert "pve2 can lose quorum" in describe_verdict(runs).worse_result
+
+
+@pytest.mark.parametrize(
+    ("faults", "expected"),
+    [
+        (["disk_load node=3", "power_loss node=2"], True),
+        (["disk_load node=3", "write node=1 path=notes.txt", "fill_wal node=3"], False),
+        (["power_loss node=3", "power_loss node=2 at=3001ms"], False),
+    ],
+)
+def test_disk_fault_with_another_fault_is_a_close_call(faults, expected):
+    run = totemviz.simulate(faults=[fault if "at=" in fault else f"{fault} at=3s" for fault in faults])
+    assert measure_first_run(run.advance("10ms")).verdict.is_close_call is expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), pytest.param(("--shift", "10s", "--for", "100s"), marks=pytest.mark.nightly)])
+def test_answer_begins_with_the_second_run_and_its_command_reproduces_it(options):
+    output = json.loads(run_totemviz("run", "--fault", LUCKY_PAUSE, *options, "--json").stdout)
+    outcome = output["outcome"]
+    assert (outcome["fenced"], outcome["verdict"]["fenced"]) == ([], ["pve3"])
+    assert output["summary"].startswith("pve3 can be fenced.")
+    reproduced = json.loads(run_totemviz(*shlex.split(output["second_run_command"])[1:], "--json").stdout)
+    assert reproduced["outcome"] == outcome["second_run"]
+
+
+@pytest.mark.slow
+def test_few_repetitions_still_get_the_repeats_of_a_close_call():
+    result = totemviz.repeat(totemviz.simulate(faults=[LUCKY_PAUSE]), 1)
+    assert (result.fenced_runs, result.verdict.fenced) == (0, ("pve3",))
+    assert result.additional_run.outcomes[0].fenced == ("pve3",)
+    assert str(result).startswith("pve3 can be fenced.")
+
+
+@pytest.mark.slow
+def test_example_of_a_group_reproduces_its_level():
+    options = {"filesystem": "zfs", "shift": "1s"}
+    fault = "disk_fault node=2 fault=stuck at=4s"
+    result = totemviz.repeat(totemviz.simulate(faults=[fault], **options), 2, duration="80s")
+    fenced, survived = result.groups
+    assert (fenced.added_faults, survived.outcomes[0].fenced) == ((), ())
+    assert "probabilities" in str(result)
+    assert "other levels" in str(result)
+    run = totemviz.simulate(faults=[fault, *survived.added_faults], filesystem="zfs", shift=survived.shift)
+    run.run_until(f"{round(survived.outcomes[0].duration_s * 1000)}ms")
+    assert measure_first_run(run) == survived.outcomes[0]
+
+
+@pytest.mark.slow
+def test_export_names_the_second_run(tmp_path):
+    result = run_totemviz("export", "--fault", LUCKY_PAUSE, "--timeline", tmp_path / "timeline.svg")
+    (line,) = result.stderr.splitlines()
+    assert line.startswith("pve3 can be fenced.")
+    assert "--shift" in line
+    assert "pve3 can be fenced." in (tmp_path / "timeline.svg").read_text(encoding="utf-8").replace("\xa0", " ")
+
+
+def test_answer_says_if_a_repeat_is_too_long(monkeypatch):
+    def fail(*_):
+        raise SimulationLimitError("A run has too many events.")
+        yield
+
+    monkeypatch.setattr(close_calls, "measure_scenario_job", fail)
+    outcome = totemviz.simulate(faults=["disk_load node=3 at=3s", "power_loss node=2 at=3s"]).advance("1ms").outcome()
+    assert (outcome.verdict.is_close_call, outcome.verdict.is_complete) == (True, False)
+    assert "weren't completed" in outcome.summary
+
+
+@pytest.mark.slow
+def test_backup_on_a_fast_disk_needs_no_repeat():
+    verdict = totemviz.simulate(faults=["disk_load node=3"]).finish().verdict
+    assert (verdict.fenced, verdict.is_close_call, verdict.runs) == ((), False, 1)
+
+
+@pytest.mark.nightly
+def test_repeats_find_a_level_that_is_worse_than_a_full_log():
+    faults = ["disk_fault node=3 fault=stuck", "shutdown node=2 reboot=true at=180s"]
+    outcome = totemviz.simulate(nodes=5, filesystem="zfs", faults=faults).finish()
+    assert outcome.fenced == ("pve3",)
+    assert len(outcome.verdict.fenced) > 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("percent", "is_fenced"), [(0.5, False), pytest.param(10, True, marks=pytest.mark.nightly)])
+def test_endless_packet_loss_is_observed_for_15_minutes_unless_it_fences(percent, is_fenced):
+    outcome = finish_first_run(totemviz.simulate(faults=[f"loss nodes=3 percent={percent}"]))
+    assert bool(outcome.fenced) is is_fenced
+    assert (outcome.verdict.observed_s >= 900) is not is_fenced
+    opening = " ".join(outcome.summary.split(". ")[:2])
+    assert "continues" in opening
+    assert f"{outcome.verdict.observed_s // 60:.0f} min" in opening

@@ -1,0 +1,71 @@
+"""The sentences that surround the description of a run: its worse repeat, and the limits of what was tried."""
+
+from collections.abc import Callable, Sequence
+
+from totemviz.formatting import format_count, format_round_duration, join_clauses
+from totemviz.model.narration.formatting import format_sentence, name_nodes
+from totemviz.model.outcomes.close_calls import CLOSE_CALL_S, find_second_run, judge_runs
+from totemviz.model.outcomes.outcome import Outcome, describe_broken_guarantees, format_time, list_broken_guarantees
+from totemviz.model.outcomes.verdict import Verdict, VerdictText
+from totemviz.units import MINUTE, SECOND
+
+
+def describe_verdict(outcomes: Sequence[Outcome], label: Callable[[str], str] = str) -> VerdictText:
+    """Describe the repeats of a run, given as for `judge_runs`. `label` converts a host name to display text."""
+    if (index := find_second_run(outcomes)) is not None:
+        return VerdictText(worse_result=_describe_worse_result(outcomes[0], outcomes[index], label))
+    return VerdictText(remark=_describe_repeats(judge_runs(outcomes)))
+
+
+def describe_for_export(outcome: Outcome) -> str:
+    """Return one line about the repeats of a run that is exported without them, or "" unless it is a close call."""
+    assert outcome.verdict is not None
+    if outcome.second_run is None:
+        return _describe_repeats(outcome.verdict)
+    worse_result = _describe_worse_result(outcome, outcome.second_run, str)
+    return f"{worse_result} That happened in a second run with other timing, but not in this one."
+
+
+def _describe_repeats(verdict: Verdict) -> str:
+    """Describe the repeats of a close call that has no second run. Return "" for any other run."""
+    if not verdict.is_close_call:
+        return ""
+    if not verdict.is_complete:
+        return "This was a close call, and its repeats with other timing weren't completed."
+    repeats = format_count(verdict.runs - 1, "repeat")
+    remark = f"This was a close call, but none of {repeats} with other timing ended worse."
+    if verdict.watchdog_margin_s is not None and verdict.watchdog_margin_s < CLOSE_CALL_S:
+        remark += f" In the closest run, a watchdog had {format_time(verdict.watchdog_margin_s)} left."
+    return remark
+
+
+def _describe_worse_result(first: Outcome, second: Outcome, label: Callable[[str], str]) -> str:
+    """Return a sentence about the harm that makes the second run worse than the first."""
+    clauses = []
+    if set(broken := list_broken_guarantees(second)) - set(list_broken_guarantees(first)):
+        clauses.append(describe_broken_guarantees(broken, verb="can be"))
+    if "split_brain" in second.states_s and "split_brain" not in first.states_s:
+        clauses.append("several partitions can have quorum at the same time")
+    harms = (
+        (second.fenced, first.fenced, "can be fenced"),
+        (second.pending_resets_s, first.pending_resets_s, "can end with a watchdog counting down"),
+        (second.inquorate, first.inquorate, "can end without quorum"),
+        (second.without_quorum_s, first.without_quorum_s, "can lose quorum"),
+        (second.removed, first.removed, "can be removed from the membership"),
+    )
+    for names, first_names, predicate in harms:
+        if set(names) - set(first_names):
+            is_everyone = len(names) == len(second.letters) > 2
+            subject = f"all {len(names)} nodes" if is_everyone else name_nodes(list(map(label, names)))
+            clauses.append(f"{subject} {predicate}")
+            break
+    return format_sentence(join_clauses(clauses or ["other guarantees can be broken"]), list(map(label, first.letters)))
+
+
+def describe_observation(observed_s: float | None) -> str:
+    """Return a sentence about a fault that continues, given `Verdict.observed_s`, or "" if there is no such fault."""
+    if observed_s is None:
+        return ""
+    unit_ns = MINUTE if observed_s * SECOND >= 2 * MINUTE else SECOND
+    observed = format_round_duration(int(observed_s * SECOND) // unit_ns * unit_ns or round(observed_s * SECOND))
+    return f"The fault was observed for {observed} and continues, so more might fail later."
