@@ -1,4 +1,4 @@
-"""Build identifiers: the version and Git commit for bug reports, and a code digest for caches.
+"""Build identifiers: the version and Git commit for bug reports, the simulated release, and a code digest for caches.
 
 The caches hold the simulated runs of dials.
 """
@@ -10,6 +10,10 @@ from functools import cache
 from pathlib import Path
 
 from totemviz import __version__
+
+SIMULATED_RELEASE = "Proxmox VE 9.3"
+SIMULATED_PACKAGES = {"corosync": "3.2.0", "knet": "1.36", "pve-cluster": "9.1.17", "pve-ha-manager": "5.2.8"}
+"""The upstream versions whose changes were last reviewed. The nightly job `releases` fails if there are newer ones."""
 
 PACKAGE_DIR = Path(__file__).parent
 COMMIT_FILE = "commit.txt"
@@ -29,6 +33,12 @@ def format_version() -> str:
     """
     commit_info = read_commit()
     return f"{__version__} ({commit_info})" if commit_info else __version__
+
+
+def format_simulated_release() -> str:
+    """Return the release that the defaults follow, with the versions of its packages in parentheses."""
+    packages = ", ".join(f"{name} {version}" for name, version in SIMULATED_PACKAGES.items())
+    return f"{SIMULATED_RELEASE} ({packages})"
 
 
 @cache

@@ -1,4 +1,4 @@
-"""The Proxmox Cluster File System (pmxcfs 9.1.6), which replicates /etc/pve to every node.
+"""The Proxmox Cluster File System (pmxcfs), which replicates /etc/pve to every node.
 
 Each node keeps the whole tree in memory and serves reads from there. A write doesn't change the tree directly. Instead,
 pmxcfs multicasts a message to the CPG group `pve_dcdb_v1` and waits for it to be delivered. Corosync delivers all

@@ -1,4 +1,4 @@
-"""The Totem Single-Ring Protocol as corosync 3.1 implements it, without clocks or sockets.
+"""The Totem Single-Ring Protocol as corosync implements it, without clocks or sockets.
 
 A *ring* is an agreed membership. A *token* circulates among the members, and only the token holder can assign sequence
 numbers to messages and multicast them. As a result, every member delivers the same messages in the same order. If the
