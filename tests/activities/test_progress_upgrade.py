@@ -202,3 +202,27 @@ def test_list_of_lessons_names_every_unreadable_file(tmp_path, monkeypatch):
     result = run_totemviz("lesson")
     assert result.returncode == 0
     assert [result.stderr.count(str(path)) for path in paths] == [1, 1]
+
+
+@pytest.mark.slow
+def test_lesson_from_version_3_continues_without_the_old_bugs(tmp_path):
+    lesson = find_lesson("lost-packet")
+    run = open_release(tmp_path, "3.0").resume(lesson)
+    assert not run.session.scenario.old_bugs
+    new_run = LessonRun.open(lesson)
+    while (new_run.index, new_run.phase) != (run.index, run.phase):
+        complete_phase(new_run)
+    assert run.named_events == new_run.named_events
+
+
+@pytest.mark.slow
+def test_lesson_whose_events_have_moved_is_played_again(tmp_path):
+    lesson = find_lesson("lost-packet")
+    progress = open_release(tmp_path, "3.0", "lost-packet")
+    expected = progress.resume(lesson).named_events
+    path = progress.get_path("lost-packet")
+    document = json.loads(path.read_text())
+    for event in document["named_events"].values():
+        event["id"] -= 100
+    path.write_text(json.dumps(document))
+    assert progress.resume(lesson).named_events == expected

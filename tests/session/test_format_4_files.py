@@ -5,20 +5,29 @@ That version wrote the files in `data/format-4`, so don't update them.
 
 import hashlib
 import shutil
-from pathlib import Path
 
 import pytest
 
-from tests.session.replays import list_actions
+from tests.session.replays import FORMAT_4 as FILES
+from tests.session.replays import list_actions, list_slides, list_token_arrivals, read_lines
+from totemviz.activities.assignments import check_answer_job, find_assignment_path, load_assignment
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.jobs import run_job
+from totemviz.session.storage.cluster_differences import iter_cluster_differences
 from totemviz.session.storage.last_cluster import get_last_cluster_path, load_last_cluster
 from totemviz.session.storage.serialize import restore_session
 from totemviz.session.storage.share_strings import load_scenario_from_share_string
-from totemviz.session.talks.chapter_viewer import create_viewer, show_step
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario
-from totemviz.sim.scenario_files import load_scenario
-from totemviz.units import US, Duration
+from totemviz.sim.scenario_files import dump_scenario, load_scenario, parse_scenario
+from totemviz.units import US
 
-FILES = Path(__file__).parent / "data" / "format-4"
+OLD_BUGS = {
+    "barrier_abort_keeps_joinlists",
+    "rejoin_on_kept_handle",
+    "rename_forgets_target_early",
+    "truncate_makes_size_without_data",
+    "writers_hang_in_error_mode",
+}
 
 
 @pytest.mark.slow
@@ -47,7 +56,7 @@ def test_last_cluster(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 def test_bundled_talk_has_the_same_slides():
-    """Each line of `talk-slides.txt` has the chapter, the time, and the headline that version 3.0 showed."""
+    """With the title and the closing slide, there are 48."""
     session = restore_session(*load_scenario(FILES / "talk.toml"))
     lines = []
     for number, chapter in enumerate(session.talk.chapters, start=1):
@@ -66,3 +75,44 @@ def test_disk_faults_keep_their_levels_and_their_guessed_write_speeds():
     assert (len(lines), hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]) == (14374, "d18a3f7584e976fa")
     speeds = [host.disk.profile.transfer_mb_per_second for host in session.world.hosts.values()]
     assert speeds == [1000, 300, 12]
+
+    assert list_slides(session) == read_lines("talk-slides.txt")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["warm-start", "ha", "qdevice", "cold-boot"])
+def test_boot_and_idle_ring_keep_their_timing(name):
+    """A talk finds its slides by time, so a change here would move the slides of every saved talk."""
+    session = restore_session(*load_scenario(FILES / "idle" / f"{name}.toml"))
+    assert list_token_arrivals(session.timeline) == read_lines(f"idle/{name}.txt")
+
+
+@pytest.mark.parametrize("name", ["branches.toml", "talk.toml", "idle/ha.toml", "../format-2/zfs.toml"])
+def test_saved_run_keeps_the_old_bugs(name):
+    scenario, conf = load_scenario(FILES / name)
+    assert scenario.old_bugs == OLD_BUGS
+    assert conf.totem.quirks.barrier_abort_keeps_joinlists
+    assert "with 5 old bugs" in iter_cluster_differences(scenario, conf)
+    assert parse_scenario(dump_scenario(scenario), "") == scenario
+
+
+@pytest.mark.parametrize("name", sorted(OLD_BUGS))
+def test_old_bug_can_be_turned_off(name):
+    scenario, _ = build_scenario(ClusterOptions(str(FILES / "branches.toml"), without=(name,)))
+    assert scenario.old_bugs == OLD_BUGS - {name}
+    assert parse_scenario(dump_scenario(scenario), "", is_saved=True).old_bugs == OLD_BUGS - {name}
+
+
+def test_switch_that_was_off_stays_off():
+    text = "format = 4\n[pmxcfs_quirks]\nrejoin_on_kept_handle = false\n"
+    assert parse_scenario(text, "", is_saved=True).old_bugs == OLD_BUGS - {"rejoin_on_kept_handle"}
+
+
+@pytest.mark.parametrize("name", ["cluster.toml", "handout.toml"])
+def test_file_without_a_run_gets_the_fixes(name):
+    assert not load_scenario(FILES / name)[0].old_bugs
+
+
+def test_saved_answer_still_solves_its_assignment():
+    assignment = load_assignment(find_assignment_path("recovery"))
+    assert run_job(check_answer_job(assignment, *load_scenario(FILES / "answer.toml"))) is None

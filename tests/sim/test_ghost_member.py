@@ -1,4 +1,4 @@
-"""Tests for the ghost member bug (corosync pull request 828), which freezes /etc/pve.
+"""Tests for the ghost member bug (corosync pull request 828), which freezes /etc/pve before corosync 3.2.0.
 
 A node joins and then dies during the same sync round, after it has sent its CPG join list. The next round reuses that
 list, so the survivors keep a process of the dead node in their group. pmxcfs then waits forever for that member's
@@ -50,7 +50,8 @@ def find_crash_time_s() -> float:
     """Return a crash time at which node 4 has sent its join list, but the sync round is incomplete."""
     for earlier_us in range(100, 240, 20):
         at_s = find_merge_time_s() - earlier_us * MICROSECOND
-        if any("4/" in str(member) for member in run_with_crash_at(at_s).hosts[1].pmxcfs.dcdb.members):
+        world = run_with_crash_at(at_s, quirks=Quirks(barrier_abort_keeps_joinlists=True))
+        if any("4/" in str(member) for member in world.hosts[1].pmxcfs.dcdb.members):
             return at_s
     raise AssertionError("no crash time produces a ghost member")
 

@@ -48,8 +48,10 @@ def test_scenario_is_found_by_name_in_any_directory(tmp_path: Path, monkeypatch:
         find_scenario_path("paper/holds_idle_tokn")
 
 
-def test_all_quirks_are_enabled_by_default() -> None:
-    assert Quirks() == Quirks(**dict.fromkeys(Quirks.__struct_fields__, True))
+def test_only_the_fixed_bug_is_off_by_default() -> None:
+    assert [name for name in Quirks.__struct_fields__ if not getattr(Quirks(), name)] == [
+        "barrier_abort_keeps_joinlists"
+    ]
 
 
 def test_published_page_is_up_to_date() -> None:

@@ -29,7 +29,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.storage.serialize import extract_current_branch
 from totemviz.session.world_jobs import ProgressReportThrottle
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
-from totemviz.sim.scenario import Scenario, resolve_scenario
+from totemviz.sim.scenario import Scenario, resolve_scenario, switch_off
 from totemviz.sim.scenario_files import dump_scenario
 from totemviz.sim.scenario_limits import parse_bounded_toml
 from totemviz.sim.world import build_node_infos
@@ -201,6 +201,7 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
         UserError: A requirement names a node that the student has removed from the cluster.
     """
     answer = replace(extract_current_branch(answer), idle_writes=assignment.scenario.idle_writes)
+    answer, conf = switch_off(answer, conf, _list_ignored_bugs(assignment, answer))
     end_time = assignment.scenario.stop_after
     if violation := next(_iter_rule_violations(assignment, answer), None):
         return violation
@@ -227,6 +228,13 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
         if not _RequirementTest(requirement, conf).is_met(session):
             return requirement.unmet
     return None
+
+
+def _list_ignored_bugs(assignment: Assignment, answer: Scenario) -> list[str]:
+    """Return an answer's old bugs that the student can't choose. A run that an earlier version saved has them all."""
+    changeable = [getattr(answer, key) for key in assignment.settings]
+    added = answer.old_bugs - assignment.scenario.old_bugs
+    return [name for name in added if not any(hasattr(section, name) for section in changeable)]
 
 
 def _iter_rule_violations(assignment: Assignment, answer: Scenario) -> Iterator[str]:

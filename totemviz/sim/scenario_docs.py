@@ -66,7 +66,7 @@ def render_scenario_reference() -> Iterator[str]:
         if name not in (*quirk_sections, "rules"):  # These sections follow the actions.
             yield from _render_struct(f"[{name}]", section)
     yield from _render_actions()
-    yield from ("", "", "Quirks of the real daemons that you can turn off")
+    yield from ("", "", "Quirks of the real daemons that you can turn on or off")
     for name in quirk_sections:
         yield from _render_struct(f"[{name}]", sections[name])
     yield from ("", "", "Rules of the protocols that you can turn off")

@@ -93,7 +93,24 @@ def _add_guessed_speed(disk_name: str) -> str:
     return f"{disk_name} and {_MB_PER_S_BY_FSYNC_RATE[similar_rate]} MB/s"
 
 
-_STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3, _upgrade_from_4)
+def _upgrade_from_5(document: Table) -> None:
+    """In format 5, the bugs that Proxmox VE 9.3 has fixed were on by default."""
+    document.setdefault("quirks", {}).setdefault("barrier_abort_keeps_joinlists", True)
+    pmxcfs_quirks = document.setdefault("pmxcfs_quirks", {})
+    for name in (
+        "truncate_makes_size_without_data",
+        "rename_forgets_target_early",
+        "rejoin_on_kept_handle",
+        "writers_hang_in_error_mode",
+    ):
+        pmxcfs_quirks.setdefault(name, True)
+
+
+_STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3, _upgrade_from_4, _upgrade_from_5)
+
+_STEPS_ONLY_FOR_RUNS = (_upgrade_from_5,)
+"""The steps that bring back fixed bugs. A file without a run, such as the last cluster or the handout of an assignment,
+skips them, because the user asks new questions about it."""
 
 FORMAT_VERSION = len(_STEPS) + 1
 """The value of `format` in the scenarios that totemviz writes."""
@@ -118,9 +135,11 @@ def upgrade_scenario(document: Table, text: str, path: str, *, is_saved: bool) -
     is_handout = number == _LAST_UNMARKED_FORMAT and _HANDOUT_COMMENT in text
     # A step stops at a malformed value, which validation then reports with its line.
     with suppress(AttributeError, TypeError, ValueError):
-        if is_saved or number > _LAST_UNMARKED_FORMAT or _has_position(document) or is_handout:
+        is_run = is_saved or _has_position(document)
+        if is_run or number > _LAST_UNMARKED_FORMAT or is_handout:
             for step in _STEPS[number - 1 :]:
-                step(document)
+                if is_run or step not in _STEPS_ONLY_FOR_RUNS:
+                    step(document)
 
 
 def _has_position(document: Table) -> bool:

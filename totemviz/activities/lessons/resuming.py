@@ -13,7 +13,7 @@ from totemviz.events.events import Event
 from totemviz.jobs import Job
 from totemviz.protocols.corosync.conf import ConfError
 from totemviz.session.simulation import Simulation
-from totemviz.sim.scenario import Scenario, ScenarioError, validate_scenario
+from totemviz.sim.scenario import Scenario, ScenarioError, switch_off, validate_scenario
 from totemviz.sim.scenario_files import dump_scenario, parse_scenario
 
 
@@ -160,6 +160,8 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
             validate_scenario(source, lesson.conf, lesson.name)
         except ScenarioError, ConfError:
             return None
+        # A run from an earlier version has old bugs, which the lesson's text doesn't describe.
+        source, _ = switch_off(source, lesson.conf, source.old_bugs - lesson.scenario.old_bugs)
         as_authored = msgspec.structs.replace(
             source, interventions=lesson.scenario.interventions, host_model=lesson.scenario.host_model
         )
@@ -169,5 +171,14 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
         record.completed_steps, record.predictions, record.completed_at, record.named_events, record.start_event_id
     )
     run = LessonRun.restore(lesson, source, record.position, progress)
-    are_event_ids_stale = isinstance(run.session, Simulation) and run.session.world.has_diverged
-    return None if are_event_ids_stale else run
+    return None if _has_stale_event_ids(run) else run
+
+
+def _has_stale_event_ids(run: LessonRun) -> bool:
+    """Return whether the saved IDs of a restored run belong to other events, because the simulator has changed."""
+    if not isinstance(run.session, Simulation):
+        return False
+    timeline = run.session.timeline
+    return run.session.world.has_diverged or any(
+        event.id < len(timeline) and timeline[event.id].time_ns != event.time_ns for event in run.named_events.values()
+    )

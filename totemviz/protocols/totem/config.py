@@ -91,7 +91,7 @@ COUNTER_KEYS = (
 class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Switches for the ways in which corosync differs from the Totem paper, by design or by mistake.
 
-    With all switches on, the simulation behaves like real corosync, without the fixes that a quirk's description names.
+    The defaults match the simulated release. A bug that has been fixed is off, and its description names the version.
     `assets/docs/accuracy/totem-paper.md` compares a run with and without each quirk.
     """
 
@@ -162,13 +162,13 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     After a power failure, a node can reuse a ring ID.
     """
 
-    barrier_abort_keeps_joinlists: bool = True
+    barrier_abort_keeps_joinlists: bool = False
     """If a ring fails in the last phase of CPG synchronization, the next synchronization reuses its member lists.
 
     A node that joined and then failed during the synchronization is therefore still listed as a group member. pmxcfs
     waits indefinitely for that node to send its state (`sync.c: sync_abort`). An old `config_version` can trigger this
-    bug, because it makes corosync exit during the synchronization. Corosync 3.1.10 has the bug, and so does the
-    simulator by default. In Proxmox VE, the bug is fixed in version 3.1.10-pve3 of the corosync package.
+    bug, because it makes corosync exit during the synchronization. The bug is fixed in corosync 3.2.0, and in
+    version 3.1.10-pve3 of the Proxmox VE package, so this quirk is off by default.
     """
 
     join_list_outlives_leave: bool = True

@@ -2,7 +2,10 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import fields
+
 from totemviz.events.events import format_cluster_size
+from totemviz.formatting import format_count
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sanitize import escape_controls
 from totemviz.sim.scenario import Scenario, build_cluster_conf, make_default_scenario
@@ -35,7 +38,11 @@ def iter_cluster_differences(scenario: Scenario, conf: CorosyncConf) -> Iterator
     if scenario.seed != default.seed:
         yield f"seed {scenario.seed}"
     for switches in (scenario.rules, scenario.quirks, scenario.pmxcfs_quirks):
-        yield from (f"without {name}" for name in switches.__struct_fields__ if not getattr(switches, name))
+        for field in fields(switches):
+            if field.default and not getattr(switches, field.name):
+                yield f"without {field.name}"
+    if scenario.old_bugs:  # A run from an earlier version has several, and their names would fill the line.
+        yield f"with {format_count(len(scenario.old_bugs), 'old bug')}"
 
 
 def _iter_corosync_differences(scenario: Scenario, conf: CorosyncConf, default: CorosyncConf) -> Iterator[str]:
