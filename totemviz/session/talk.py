@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from totemviz.formatting import join_with_and, pluralize
 from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Layer, Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Moment
@@ -66,6 +67,7 @@ class Chapter:
         steps: The steps in time order. At least one of them isn't hidden.
         note: The text that accompanies the first slide, or "".
         ends_demo: Whether the last step is the outcome of a demo.
+        might_differ: Whether the steps might show something else than in the version of the simulator that saved them.
         identity: What distinguishes the chapter from the others, even after an edit.
     """
 
@@ -75,6 +77,7 @@ class Chapter:
     steps: tuple[KeptStep, ...]
     note: str = ""
     ends_demo: bool = False
+    might_differ: bool = field(default=False, compare=False)
     identity: Identity = field(default_factory=Identity, compare=False)
 
     @property
@@ -103,6 +106,15 @@ class Talk:
     @property
     def display_title(self) -> str:
         return self.title or DEFAULT_TITLE
+
+    @property
+    def warning(self) -> str:
+        """A sentence that names the chapters that might differ from the saved ones, or ""."""
+        numbers = [str(number) for number, chapter in enumerate(self.chapters, start=1) if chapter.might_differ]
+        if not numbers:
+            return ""
+        chapters = f"{pluralize(numbers, 'chapter', 'chapters')} {join_with_and(numbers)}"
+        return f"The simulator has changed since this talk was saved, so {chapters} might differ."
 
     def uses(self, branch: Branch) -> bool:
         """Return whether a chapter is on this branch."""

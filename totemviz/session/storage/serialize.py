@@ -4,7 +4,7 @@ A saved run holds the scenario, the talk, and the interventions and cursor posit
 stored, because replaying the scenario reproduces them.
 
 Event IDs are only valid for the version of the simulator that saved them. If a replay doesn't reproduce them, the
-interventions and cursors are placed by their times instead, and the session gets a warning.
+interventions and cursors are placed by their times instead, and the session gets a warning. See `divergence`.
 """
 
 import msgspec
@@ -18,7 +18,14 @@ from totemviz.session.branches import MAIN_BRANCH_NAME, Branch
 from totemviz.session.document import Document
 from totemviz.session.simulation import Simulation
 from totemviz.session.standby import Standby
-from totemviz.session.storage.talk_storage import restore_talk, serialize_talk
+from totemviz.session.storage.divergence import (
+    Mark,
+    check_marks,
+    find_confirmed_time_ns,
+    find_fork_position,
+    renumber_job,
+)
+from totemviz.session.storage.talk_storage import flag_unconfirmed_chapters, restore_talk, serialize_talk
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import (
     SavedBranch,
@@ -32,6 +39,9 @@ from totemviz.sim.scenario_limits import MAX_EVENTS
 from totemviz.units import Duration
 
 REPLAYED_BY_TIME_WARNING = "The simulator has changed since this session was saved, so the run might differ slightly."
+
+type _Marks = dict[str, list[Mark]]
+"""The marks of each replayed branch by its saved name, in the order in which the branches were created."""
 
 
 def serialize_session(session: Simulation) -> Scenario:
@@ -136,8 +146,38 @@ def restore_session_job(
     """
     if saved_session.talk.chapters:
         session.opening_warning = "The chapters are missing, because the saved run wasn't restored completely."
+    marks = yield from _replay_branches_job(session, saved_session, source)
+    if marks is None:
+        return
+    has_changed = not _are_all_reproduced(marks)
+    if has_changed:
+        marks = yield from _retry_renumbered_job(session, saved_session, marks, source)
+    if not _are_all_reproduced(marks):
+        session.restore_warning = REPLAYED_BY_TIME_WARNING
+    branches_by_name = dict(zip(marks, session.branch_tree.branches, strict=True))
+    if saved_session.current not in branches_by_name:
+        raise ScenarioError(
+            f"{source}: There is no branch “{saved_session.current}”. Set session.current to a saved branch."
+        )
+    session.switch_branch(branches_by_name[saved_session.current])
+    session.panel = "" if saved_session.panel in Picture else saved_session.panel
+    session.picture = next((each for each in Picture if each in (saved_session.panel, saved_session.picture)), None)
+    talk = restore_talk(saved_session.talk, branches_by_name)
+    if has_changed or any(chapter.might_differ for chapter in talk.chapters):
+        confirmed_ns = {branches_by_name[name]: find_confirmed_time_ns(marks[name]) for name in marks}
+        talk = flag_unconfirmed_chapters(talk, confirmed_ns)
+    session.talk = session.saved_talk = talk
+    if saved_session.talk.chapters:
+        session.opening_warning = ""
+    _restore_breakpoints(session, saved_session, source)
+    session.document = document
+
+
+def _replay_branches_job(session: Simulation, saved_session: SavedSession, source: str) -> Job[_Marks | None]:
+    """Return a job that adds the saved branches to a new session. It returns None if it reaches the event limit."""
     base_scenario = session.scenario
-    branches_by_name = {MAIN_BRANCH_NAME: session.branch_tree.current}
+    branches_by_name = {MAIN_BRANCH_NAME: session.branch}
+    marks: _Marks = {MAIN_BRANCH_NAME: []}
     for number, saved in enumerate(saved_session.branches):
         for progress in _restore_branch_job(session, saved, base_scenario, branches_by_name, source):
             yield (number + progress) / len(saved_session.branches)
@@ -146,21 +186,34 @@ def restore_session_job(
                 session.pause_reason = PauseReason(
                     f"the saved run reached the limit of {MAX_EVENTS} events", session.world.now_ns
                 )
-                return
+                return None
+        marks[saved.name] = check_marks(branches_by_name[saved.name], saved)
         if saved.name != MAIN_BRANCH_NAME:
             session.branch_tree.add(branches_by_name[saved.name])
-    if saved_session.current not in branches_by_name:
-        raise ScenarioError(
-            f"{source}: There is no branch “{saved_session.current}”. Set session.current to a saved branch."
-        )
-    session.switch_branch(branches_by_name[saved_session.current])
-    session.panel = "" if saved_session.panel in Picture else saved_session.panel
-    session.picture = next((each for each in Picture if each in (saved_session.panel, saved_session.picture)), None)
-    session.talk = session.saved_talk = restore_talk(saved_session.talk, branches_by_name)
-    if saved_session.talk.chapters:
-        session.opening_warning = ""
-    _restore_breakpoints(session, saved_session, source)
-    session.document = document
+    return marks
+
+
+def _retry_renumbered_job(session: Simulation, saved_session: SavedSession, marks: _Marks, source: str) -> Job[_Marks]:
+    """Return a job that replays a session again with adjusted event IDs, and keeps the replay with more marks."""
+    renumbered = yield from renumber_job(msgspec.structs.replace(session.scenario, session=saved_session), session.conf)
+    if renumbered is None:
+        return marks
+    retry = Simulation(msgspec.structs.replace(renumbered, session=None), session.conf)
+    retry_marks = yield from _replay_branches_job(retry, renumbered.saved_session, source)
+    if retry_marks is not None and _count_reproduced(retry_marks) > _count_reproduced(marks):
+        session.swap_branches(retry)
+        marks = retry_marks
+    for branch in retry.branches:
+        branch.world.close_disks()
+    return marks
+
+
+def _count_reproduced(marks: _Marks) -> int:
+    return sum(mark.is_reproduced for branch_marks in marks.values() for mark in branch_marks)
+
+
+def _are_all_reproduced(marks: _Marks) -> bool:
+    return all(mark.is_reproduced for branch_marks in marks.values() for mark in branch_marks)
 
 
 def _count_own_events(branch: Branch) -> int:
@@ -181,18 +234,14 @@ def _restore_branch_job(
 ) -> Job[None]:
     """Return a job that adds a saved branch to `branches_by_name` and runs it to its saved time."""
     if saved.name != MAIN_BRANCH_NAME:
-        has_diverged = bool(session.restore_warning)
-        if has_diverged:  # The saved event ID no longer marks the fork, so run the branch from the beginning.
-            saved = msgspec.structs.replace(saved, forked_at=-1)
         branches_by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, branches_by_name, source)
     branch = branches_by_name[saved.name]
     branch.is_what_if = saved.is_what_if
     branch.created_by_intervention = saved.created_by_intervention
     yield from run_world_job(branch.world, int(saved.until))
-    if _is_reproduced(branch, saved):
+    if all(mark.is_reproduced for mark in check_marks(branch, saved)):
         branch.cursor.move_to(saved.position)
     else:
-        session.restore_warning = REPLAYED_BY_TIME_WARNING
         saved_ns = int(saved.cursor_time or saved.position_time or 0)
         branch.cursor.move_to(branch.timeline.position_at(saved_ns))
     # `cursor_time` is saved only if the cursor was between two events.
@@ -203,27 +252,17 @@ def _restore_branch_job(
         session.seek(branch.cursor.position, branch.left_at_ns)
 
 
-def _is_reproduced(branch: Branch, saved: SavedBranch) -> bool:
-    """Return whether the saved event IDs of a branch still mark the same moments after its replay."""
-    if branch.world.has_diverged:
-        return False
-    if saved.position >= len(branch.timeline):
-        return False
-    is_before_first_event = saved.position < 0
-    return is_before_first_event or branch.timeline[saved.position].time_ns == saved.position_time
-
-
 def _create_branch_job(
     saved: SavedBranch, base_scenario: Scenario, branches_by_name: dict[str, Branch], source: str
 ) -> Job[Branch]:
     parent = branches_by_name.get(saved.parent)
-    if saved.name in branches_by_name or parent is None or saved.forked_at >= len(parent.timeline):
+    if saved.name in branches_by_name or parent is None:
         raise ScenarioError(f"{source}: Branch “{saved.name}” doesn't match its parent. Save the session again.")
     scenario = _make_branch_scenario(base_scenario, saved)
-    shares_events = saved.forked_at >= 0
-    if not shares_events:
+    position = find_fork_position(parent, scenario, saved)
+    if position < 0:
         return Branch(saved.name, parent.conf, scenario, parent)
-    return (yield from Branch.fork_job(saved.name, parent, scenario, saved.forked_at, Standby(parent.conf)))
+    return (yield from Branch.fork_job(saved.name, parent, scenario, position, Standby(parent.conf)))
 
 
 def extract_current_branch(scenario: Scenario) -> Scenario:

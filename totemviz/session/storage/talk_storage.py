@@ -6,6 +6,7 @@ elsewhere.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
@@ -53,7 +54,10 @@ def restore_talk(saved: SavedTalk, branches_by_name: Mapping[str, Branch]) -> Ta
 def _restore_chapter(saved: SavedChapter, branch: Branch) -> Chapter:
     look = Look(saved.view, Picture(saved.picture), StepSize(saved.step_size), saved.inspector, saved.node)
     steps = tuple(_restore_step(step, branch) for step in saved.steps)
-    return Chapter(saved.title, branch, look, steps, saved.note, saved.ends_demo)
+    lacks_events = any(
+        _serialize_step(step, branch) != saved_step for step, saved_step in zip(steps, saved.steps, strict=True)
+    )
+    return Chapter(saved.title, branch, look, steps, saved.note, saved.ends_demo, might_differ=lacks_events)
 
 
 def _restore_step(saved: SavedStep, branch: Branch) -> KeptStep:
@@ -61,3 +65,13 @@ def _restore_step(saved: SavedStep, branch: Branch) -> KeptStep:
     timeline = branch.timeline
     event_id = min(timeline.position_at(time_ns - 1) + saved.events, timeline.position_at(time_ns))
     return KeptStep(Moment(time_ns, event_id), saved.hidden, saved.note)
+
+
+def flag_unconfirmed_chapters(talk: Talk, confirmed_ns: Mapping[Branch, int]) -> Talk:
+    """Set `might_differ` on each chapter that ends after the time up to which its branch is known to be unchanged."""
+    return talk.with_chapters(
+        replace(chapter, might_differ=True)
+        if chapter.branch is not None and chapter.steps[-1].moment.time_ns > confirmed_ns[chapter.branch]
+        else chapter
+        for chapter in talk.chapters
+    )
