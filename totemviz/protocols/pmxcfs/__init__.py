@@ -19,6 +19,7 @@ The main modules are:
 - `vmlist`, `lock_timeouts`: the guest list, and the timeouts of the cluster locks.
 - `database`: the SQLite database, config.db.
 - `dfsm`, `dfsm_callbacks`, `dfsm_modes`: the distributed state machine that runs over a CPG group.
+- `fuse_calls`: the writes that wait for their messages, and their error codes.
 - `dcdb`, `status`, `clusterlog`: the data that the two groups replicate.
 - `corosync_connections`, `cpg_client`: the connections to corosync.
 - `corosync_conf`: copying corosync.conf to /etc/corosync.
@@ -28,9 +29,9 @@ The main modules are:
 `Pmxcfs` uses no clock or socket. Each input method returns an ordered list of effects. The caller answers each CPG call
 with `cpg_result`, and waits for each `DiskIo` to complete before it continues with the list.
 
-Known bugs of pmxcfs are reproduced and marked as quirks. Some can be turned off in `process_context.PmxcfsQuirks`.
+Known bugs of pmxcfs are reproduced and marked as quirks. Some have a switch in `process_context.PmxcfsQuirks`.
 
 These features aren't simulated: the content of virtual files such as `.members` and `.rrd`, permissions, local mode
-(`pmxcfs -l`), the wire format of the IPC socket, and the kernel's checks and caches in front of FUSE. CPG group names
-are passed without their trailing NUL.
+(`pmxcfs -l`), the creation of a missing `cluster-id`, the wire format of the IPC socket, and the kernel's checks and
+caches in front of FUSE. CPG group names are passed without their trailing NUL.
 """

@@ -16,6 +16,15 @@ def format_cpg_error(error: CpgError) -> str:
     return "CS_OK" if error is CpgError.OK else f"CS_ERR_{error.name}"
 
 
+def might_be_sent(error: CpgError) -> bool:
+    """Return whether corosync might deliver a message for which `CpgHandle.mcast` has returned `error`.
+
+    libcpg queues a message before it wakes corosync up, so an error doesn't always mean that the message is lost
+    (`dfsm.c: dfsm_cpg_send_failed_early`).
+    """
+    return error not in (CpgError.TRY_AGAIN, CpgError.BAD_HANDLE, CpgError.INVALID_PARAM, CpgError.NOT_EXIST)
+
+
 class CpgHandle:
     """A libcpg connection from pmxcfs to one process group, which retries its calls while corosync is busy.
 
@@ -40,6 +49,7 @@ class CpgHandle:
         self.joined = False
         self._process = process
         self._domain = domain
+        self._has_logged_refusal = False
 
     def initialize(self) -> bool:
         """Open the handle if it is closed, and return whether it is open. This fails if corosync isn't running."""
@@ -55,13 +65,14 @@ class CpgHandle:
         """Join the group, and return whether that succeeded.
 
         On a handle that has already left the group, the join fails with EXIST, because corosync doesn't reset the
-        connection's state. The next attempt, about 6 seconds later, opens a new handle.
+        connection's state.
         """
         error, _ = yield from self._call("join", "cpg_join")
         if error is not CpgError.OK:
             self._critical(f"cpg_join failed: {format_cpg_error(error)}")
             return False
         self.joined = True
+        self._has_logged_refusal = False
         return True
 
     def leave(self) -> Blocking[CpgError]:
@@ -75,12 +86,17 @@ class CpgHandle:
     def mcast(self, payload: bytes) -> Blocking[CpgError]:
         """Multicast `payload` to the group, and return the result.
 
-        On TRY_AGAIN, the call is tried up to 100 times, which takes about 10 seconds.
+        On TRY_AGAIN, the call is tried up to 100 times, which takes about 10 seconds. Outside the group, the message
+        is refused with NOT_EXIST, because corosync would silently drop it. Only the first refusal per join is logged.
         """
         error, retries = yield from self._call("mcast", "cpg_send_message", payload, SEND_RETRIES_MAX)
         if retries:
             self._process.notice(self._domain, f"cpg_send_message retried {retries} times")
-        if error not in (CpgError.OK, CpgError.TRY_AGAIN):
+        if error is CpgError.NOT_EXIST:
+            if not self._has_logged_refusal:
+                self._process.notice(self._domain, "not sending messages while not joined to the CPG group")
+            self._has_logged_refusal = True
+        elif error is not CpgError.OK:
             self._critical(f"cpg_send_message failed: {format_cpg_error(error)}")
         return error
 
@@ -109,8 +125,11 @@ class CpgHandle:
             A tuple (last result, number of retries).
         """
         call = CpgCall(operation, self.client, self.group, payload)
+        requires_group = operation == "mcast" and not self._process.quirks.writers_hang_in_error_mode
         retries = 0
         while True:
+            if requires_group and not self.joined:
+                return CpgError.NOT_EXIST, retries
             if not self.open:
                 return CpgError.BAD_HANDLE, retries
             if not self._process.corosync_running:

@@ -127,7 +127,7 @@ class Dcdb(DfsmCallbacks):
                 raise
             self._process.critical(DOMAIN, str(error))
         if self.memdb.errors:
-            raise FatalDfsmError(result)
+            raise FatalDfsmError
         assert result is not None
         return result
 
@@ -206,8 +206,8 @@ class Dcdb(DfsmCallbacks):
     def store(self, outcome: OperationResult) -> int:
         """Write an operation's change to config.db, if there is one, and return the result for the client.
 
-        The result is a byte count, 0, or a negative errno. If the write fails, this and all later operations fail with
-        EIO (`database.c: bdb_backend_write`).
+        The result is a byte count, 0, or a negative errno. If the write fails, the result is EIO, and the tree
+        accepts no more changes (`database.c: bdb_backend_write`).
         """
         if outcome.change is None:
             return outcome.result

@@ -21,15 +21,7 @@ class LeaveGroupError(Exception):
 
 
 class FatalDfsmError(Exception):
-    """A local failure that a sync can't repair, after which the node leaves the group permanently.
-
-    The constructor's `result` is what the waiting client gets, usually a negative errno. If it is None, because the
-    operation wasn't carried out, the client gets EPERM.
-    """
-
-    def __init__(self, result: int | None = None) -> None:
-        super().__init__()
-        self.result = result
+    """A local failure that a sync can't repair, after which the node leaves the group permanently."""
 
 
 class SyncMember(msgspec.Struct):
@@ -137,9 +129,11 @@ class DfsmCallbacks:
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
         """Apply an ordered message, and return the result for its client: a byte count, 0, or a negative errno.
 
+        After any of the following errors, the client gets EIO, because other nodes might have applied the message.
+
         Raises:
-            LeaveGroupError: The node must synchronize again. The client gets EPERM.
-            MalformedMessageError: The message is invalid. The client gets EPERM.
+            LeaveGroupError: The node must synchronize again.
+            MalformedMessageError: The message is invalid.
             FatalDfsmError: The node must leave the group permanently.
         """
         raise NotImplementedError

@@ -36,6 +36,8 @@ class LockTimers:
 
     def __init__(self) -> None:
         self._timers: dict[str, LockTimer] = {}
+        self._kept: dict[str, LockTimer] = {}
+        """The timers that the last call of `rebuild` has kept."""
 
     def register(self, memdb: Memdb, path: str, now_s: int) -> None:
         """Start the timer of the lock at `path`, which was acquired or renewed at the Unix time `now_s`.
@@ -51,16 +53,30 @@ class LockTimers:
         self._timers.pop(path, None)
 
     def rebuild(self, memdb: Memdb, now_s: int) -> None:
-        """Restart the timers of all locks in `memdb` at the Unix time `now_s`.
+        """Match the timers to the locks of the new tree `memdb` (`memdb.c: memdb_update_locks`).
 
-        Every lock gets its full timeout again. This reproduces a bug in pmxcfs, which is meant to keep the old times.
-        Nothing happens if `memdb` has no `priv/lock` directory.
+        An unchanged lock keeps its age. The timer of a new or renewed lock starts at the Unix time `now_s`. Nothing
+        happens if `memdb` has no `priv/lock` directory.
         """
         directory = memdb.lookup(LOCK_DIRECTORY)
-        if directory is not None and directory.is_directory:
-            self._timers = {}
-            for name in memdb.children(directory.inode):
-                self.register(memdb, f"{LOCK_DIRECTORY}/{name}", now_s)
+        if directory is None or not directory.is_directory:
+            return
+        old_timers = self._timers
+        self._timers = {}
+        for name in memdb.children(directory.inode):
+            self.register(memdb, f"{LOCK_DIRECTORY}/{name}", now_s)
+        self._kept = {
+            path: old_timers[path]
+            for path, timer in self._timers.items()
+            if path in old_timers and old_timers[path].checksum == timer.checksum
+        }
+        self._timers |= self._kept
+
+    def restart_new_timers(self, now_s: int) -> None:
+        """Restart all timers at the Unix time `now_s`, except those that the last call of `rebuild` has kept."""
+        for path, timer in self._timers.items():
+            if timer != self._kept.get(path):
+                self._timers[path] = LockTimer(now_s, timer.checksum)
 
     def age_s(self, path: str, now_s: int) -> int:
         """Return the age of the timer of the lock at `path` at the Unix time `now_s`, or 0 if it has no timer."""

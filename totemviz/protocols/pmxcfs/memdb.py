@@ -95,7 +95,7 @@ class Memdb:
 
     Args:
         entries: The initial entries by inode, including the root, or None for an empty tree.
-        quirks: The pmxcfs bugs to reproduce. The default is all of them.
+        quirks: The pmxcfs bugs to reproduce. The default is those that upstream hasn't fixed.
 
     Attributes:
         entries: All entries by inode, including the root. Callers must not modify this dictionary.
@@ -218,7 +218,7 @@ class Memdb:
     ) -> OperationResult:
         """Write to an existing file (`memdb.c: memdb_write`).
 
-        As in pmxcfs, extending an empty file with a truncate sets its size without storing data.
+        A gap before `offset` is filled with zeros, unless `PmxcfsQuirks.truncate_makes_size_without_data` applies.
 
         Args:
             path: The path, relative to /etc/pve.
@@ -284,9 +284,8 @@ class Memdb:
     def rename(self, path: str, to: str, writer: int, mtime: int) -> OperationResult:
         """Rename a file or an empty directory, replacing any entry at `to` (`memdb.c: memdb_rename`).
 
-        As in pmxcfs, an existing target is removed from memory before the source is checked. If the source is a
-        non-empty directory, the result is ENOTEMPTY and the version is unchanged, but the target is missing until the
-        next restart.
+        A rename that fails, or whose target is the entry itself, changes nothing, unless
+        `PmxcfsQuirks.rename_forgets_target_early` is on.
 
         Args:
             path: The path, relative to /etc/pve.
@@ -304,6 +303,8 @@ class Memdb:
             self._check_vmid(new_guest)
         if entry.is_directory and is_lockdir(path):
             raise _ErrnoError(Errno.EACCES)
+        if self.lookup(to) is entry and not self._quirks.rename_forgets_target_early:
+            return OperationResult(0)
         parent, name, replaced = self._find_rename_target(to)
         if parent.inode == entry.inode:
             raise _ErrnoError(Errno.EINVAL)  # The kernel never passes on a request to move a directory into itself.

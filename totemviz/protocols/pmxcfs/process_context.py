@@ -21,7 +21,10 @@ def convert_to_unix_time_s(now_ns: int) -> int:
 
 
 class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Switches for known bugs in pmxcfs. With all switches on, the simulation matches the real program."""
+    """Switches for known bugs in pmxcfs. A bug that upstream has fixed is off by default.
+
+    To simulate the bugs of an older release, set their switches to true.
+    """
 
     synced_applies_unsynced_messages: bool = True
     """During an update, synced and outdated members can apply concurrent writes in different orders.
@@ -30,34 +33,36 @@ class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
     immediately, but outdated members apply them only after the updates. The trees can then differ until the hourly
     verification. If this is off, synced members also queue these messages.
     """
-    truncate_makes_size_without_data: bool = True
+    truncate_makes_size_without_data: bool = False
     """Extending an empty file sets its size without storing data.
 
     After a restart, the file is empty again and the index differs. A leader that must send such a file crashes with
     SIGSEGV, and so does the next leader. Reading the file also crashes the real daemon, but that isn't simulated. If
-    this is off, the file is filled with zeros.
+    this is off, the file is filled with zeros. This was fixed in pve-cluster 9.1.7.
     """
-    rename_forgets_target_early: bool = True
+    rename_forgets_target_early: bool = False
     """Renaming a non-empty directory onto an empty one fails, but removes the target from memory.
 
     The target is missing until the next restart. If its name is reused before then, the database contains the name
-    twice and pmxcfs can't start. If this is off, a failed rename changes nothing.
+    twice and pmxcfs can't start. If this is off, a failed rename changes nothing. This was fixed in pve-cluster
+    9.1.7.
     """
     rmdir_forgets_guest: bool = True
     """Removing a directory that is named like a guest's configuration file removes that VMID from the guest list.
 
     If this is off, only removing a file changes the list.
     """
-    rejoin_on_kept_handle: bool = True
+    rejoin_on_kept_handle: bool = False
     """After leaving the group, pmxcfs first tries to rejoin with the old handle.
 
     Corosync rejects that with CS_ERR_EXIST, which delays the rejoin by 6 seconds. If this is off, pmxcfs uses a new
-    handle.
+    handle. This was fixed in pve-cluster 9.1.10.
     """
-    writers_hang_in_error_mode: bool = True
-    """If the state machine has stopped permanently, writers block forever.
+    writers_hang_in_error_mode: bool = False
+    """After an error, or outside the group, pmxcfs still accepts writes, and their clients block.
 
-    If this is off, they get EIO.
+    After a permanent error, such as a full disk, they block forever, so a shutdown takes 30 minutes. If this is off,
+    such writes fail immediately with EBUSY. This was fixed in pve-cluster 9.1.10.
     """
 
 

@@ -51,8 +51,8 @@ class TreeEntry(msgspec.Struct, frozen=True, gc=False):
         version: The version of the tree when the entry was last changed.
         writer: The ID of the node that made the last change.
         mtime: The modification time, as Unix time in seconds.
-        hole: The size to which an empty file was extended. Because of a bug in pmxcfs, these bytes aren't in any
-            digest, database, or message.
+        hole: The size to which an empty file was extended. These bytes aren't in any digest, database, or message.
+            It is 0 unless `PmxcfsQuirks.truncate_makes_size_without_data` is on.
     """
 
     inode: int

@@ -14,9 +14,10 @@ import apsw
 
 from totemviz.protocols.corosync.conf import CorosyncConf, dump
 from totemviz.protocols.ha.file_formats import RESOURCES_PATH, get_guest_config_path
+from totemviz.protocols.pmxcfs.daemon import CLUSTER_ID_FILE
 from totemviz.protocols.pmxcfs.database import Database, DatabaseError
-from totemviz.protocols.pmxcfs.memdb import Memdb
-from totemviz.protocols.pmxcfs.tree_entry import encode_name
+from totemviz.protocols.pmxcfs.memdb import Memdb, TreeChange
+from totemviz.protocols.pmxcfs.tree_entry import ROOT_INODE, EntryType, TreeEntry, encode_name
 from totemviz.sim.host.pve_commands import DEFAULT_GUEST_CONFIG, list_node_directories
 from totemviz.sim.scenario_limits import MAX_DATABASE_BYTES
 from totemviz.sim.storage.disk import Disk
@@ -28,10 +29,12 @@ INITIAL_WRITER = 1
 
 STORAGE_CFG = b"dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n"
 DATACENTER_CFG = b"keyboard: en-us\n"
+CLUSTER_ID = b"k4tq7zm2xw5bhd3ncy6r\n"
+"""A cluster ID has 20 characters of the lowercase Base32 alphabet (`cluster-id.c: cluster_id_generate`)."""
 
 
 def create_initial_database(
-    conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, ha_managed: bool = True
+    conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, ha_managed: bool = True, has_cluster_id: bool = True
 ) -> bytes:
     """Return the content of a config.db for a small, established cluster.
 
@@ -40,6 +43,7 @@ def create_initial_database(
         epoch_s: The modification time of all files, as a Unix time.
         guests: The name of each guest's node, by service ID, such as `vm:100`.
         ha_managed: Whether to add the guests as HA resources.
+        has_cluster_id: Whether to add the file `cluster-id`.
     """
     directories = ["nodes", "priv", "priv/lock", "ha", "virtual-guest"]
     for name in dict.fromkeys(node.name for node in conf.nodes):  # Nodes with the same name share one directory.
@@ -53,11 +57,11 @@ def create_initial_database(
     files |= {get_guest_config_path(sid, node): DEFAULT_GUEST_CONFIG for sid, node in guests.items()}
     if guests and ha_managed:
         files[RESOURCES_PATH] = "".join(f"{sid.replace(':', ': ')}\n\tstate started\n\n" for sid in guests).encode()
-    return _build_database(directories, files, epoch_s)
+    return _build_database(directories, files, epoch_s, has_cluster_id=has_cluster_id)
 
 
-def _build_database(directories: list[str], files: dict[str, bytes], epoch_s: int) -> bytes:
-    """Return the content of a config.db with the given directories and files."""
+def _build_database(directories: list[str], files: dict[str, bytes], epoch_s: int, *, has_cluster_id: bool) -> bytes:
+    """Return the content of a config.db with the given directories and files, and optionally with `cluster-id`."""
     disk = Disk(DISK_PROFILES["nvme"], Random(0))
     database = Database(lambda: disk.connect(CONFIG_DB), disk.drain_io)
     entries, _ = database.open(epoch_s)
@@ -66,6 +70,10 @@ def _build_database(directories: list[str], files: dict[str, bytes], epoch_s: in
     for path, text in files.items():
         if (created := tree.create(path, INITIAL_WRITER, epoch_s).change) is not None:
             changes += [created, tree.write(path, text, INITIAL_WRITER, epoch_s).change]
+    if has_cluster_id:
+        # The file belongs to the tree's first version, so all other inodes and versions are the same without it.
+        entry = TreeEntry(1, ROOT_INODE, 1, INITIAL_WRITER, epoch_s, EntryType.FILE, CLUSTER_ID_FILE, CLUSTER_ID)
+        changes.append(TreeChange(tree.root, entry))
     for change in changes:
         if change is not None:  # A node's name might not be a valid directory name.
             database.write(change)
