@@ -23,7 +23,8 @@ def convert_to_unix_time_s(now_ns: int) -> int:
 class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Switches for known bugs in pmxcfs. A bug that upstream has fixed is off by default.
 
-    To simulate the bugs of an older release, set their switches to true.
+    To simulate the bugs of an older release, set their switches to true. The cluster then starts without the file
+    `cluster-id`, which pve-cluster 9.1.13 introduced.
     """
 
     synced_applies_unsynced_messages: bool = True
@@ -64,6 +65,16 @@ class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
     After a permanent error, such as a full disk, they block forever, so a shutdown takes 30 minutes. If this is off,
     such writes fail immediately with EBUSY. This was fixed in pve-cluster 9.1.10.
     """
+
+    @property
+    def predates_cluster_id(self) -> bool:
+        """Whether a bug is on that only releases without the file `cluster-id` have."""
+        return (
+            self.truncate_makes_size_without_data
+            or self.rename_forgets_target_early
+            or self.rejoin_on_kept_handle
+            or self.writers_hang_in_error_mode
+        )
 
 
 class ProcessId(msgspec.Struct, frozen=True, order=True, gc=False):
