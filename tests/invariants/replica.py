@@ -34,7 +34,7 @@ MessageId = tuple[int, int, int]
 """The node ID, PID, and count that identify a NORMAL message."""
 
 _HEADER = struct.Struct("<HHIIIQ")  # Type, subtype, protocol version, time, reserved, and count.
-_NOT_APPLIED_ERRORS = frozenset(-errno for errno in (Errno.EPERM, Errno.EIO, Errno.EACCES, Errno.EBUSY, Errno.ENOTCONN))
+_NOT_APPLIED_ERRORS = frozenset(-errno for errno in (Errno.EIO, Errno.EACCES, Errno.EBUSY, Errno.ENOTCONN))
 """The errors that a caller can get even though its message wasn't applied on any node."""
 
 

@@ -16,6 +16,7 @@ import apsw
 
 from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
 from tests.conformance.services import ServiceResult, ServicesShadow, iter_sent_messages
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.errors import UserError
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
@@ -29,7 +30,7 @@ from totemviz.protocols.pmxcfs.dcdb import DOMAIN, Dcdb
 from totemviz.protocols.pmxcfs.dfsm import Dfsm
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.memdb import Memdb, OperationResult
-from totemviz.protocols.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessCrash, ProcessId
+from totemviz.protocols.pmxcfs.process_context import ProcessContext, ProcessCrash, ProcessId
 from totemviz.protocols.pmxcfs.tree_index import decode_index
 from totemviz.protocols.pmxcfs.wire import (
     DCDB_GROUP,
@@ -121,8 +122,8 @@ class _PmxcfsReplica:
         if self._process is None or self._process.identity != identity:
             self.database.close()
             entries, _ = self.database.open(0)
-            self._memdb = Memdb(entries)
-            self._process = process = ProcessContext(identity, "", "", lambda now_ns: 0, PmxcfsQuirks(), Rules())
+            self._memdb = Memdb(entries, PMXCFS_9_1_6)
+            self._process = process = ProcessContext(identity, "", "", lambda now_ns: 0, PMXCFS_9_1_6, Rules())
             process.corosync_running = True
             connection = CpgHandle(process, 0, DCDB_GROUP, DOMAIN)
             dcdb = Dcdb(

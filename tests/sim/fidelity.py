@@ -21,6 +21,7 @@ from tests.ha.recorded import RECORDINGS_DIRECTORY, TOLERANCE_S
 from tests.ha.recorded import format_table as ha_table
 from tests.interop.qdevice_recorder import load_recording
 from tests.paths import ROOT
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
 from tests.sim.runs import find_events, make_lab_cluster, run_cluster, run_lab_cluster, seconds
@@ -187,7 +188,9 @@ def run_hung_disk_with_ha(seed: int, *more: do.AnyIntervention) -> World:
     """Run three nodes with HA, and hang C's disk at `HUNG_S`. As in the recording, B has no guest."""
     hang = do.InjectDiskFault(at=seconds(HUNG_S), node=3, fault="stuck")
     ha = HaSpec((1, 3), seconds(0))
-    return run_cluster(HUNG_S + 90, hang, *more, host_model=HostModel.MEASURED, seed=seed, ha=ha)
+    return run_cluster(
+        HUNG_S + 90, hang, *more, host_model=HostModel.MEASURED, seed=seed, ha=ha, pmxcfs_quirks=PMXCFS_9_1_6
+    )
 
 
 def measure_after_hang_s(seed: int, kind: type, node: int = 3) -> float:
@@ -229,7 +232,9 @@ def _idle_disk_s() -> float:
 
     On such a disk, the first ring ID file is written, and only the second one blocks.
     """
-    scenario = Scenario(interventions=_make_hung_disk_interventions(3), cluster=make_lab_cluster())
+    scenario = Scenario(
+        interventions=_make_hung_disk_interventions(3), cluster=make_lab_cluster(), pmxcfs_quirks=PMXCFS_9_1_6
+    )
     world = World(scenario, build_cluster_conf(scenario))
     journal = world.hosts[3].disk.journal
     journal.commit_ns = None

@@ -4,7 +4,10 @@ import re
 from functools import cache
 from pathlib import Path
 
+import msgspec
+
 from tests.paths import TESTS
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.events.logcatalog.matcher import COROSYNC
 from totemviz.protocols.pmxcfs.process_context import EPOCH_S
 from totemviz.recording.input_files import load_conf
@@ -71,7 +74,7 @@ CASES: dict[str, tuple[Scenario, float]] = {
 @cache
 def run_case(case: str) -> World:
     scenario, until_s = CASES[case]
-    world = World(scenario, load_conf(LAB))
+    world = World(msgspec.structs.replace(scenario, pmxcfs_quirks=PMXCFS_9_1_6), load_conf(LAB))
     world.run_until(int(seconds(until_s)))
     return world
 

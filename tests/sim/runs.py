@@ -4,6 +4,7 @@ from collections.abc import Collection
 from functools import cache
 from pathlib import Path
 
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
@@ -68,7 +69,12 @@ def run_lab_cluster(
     The recordings of disk faults used knet, and the others used udpu.
     """
     return run_cluster(
-        until_s, *interventions, cluster=make_lab_cluster(nodes, transport), host_model=HostModel.MEASURED, **scenario
+        until_s,
+        *interventions,
+        cluster=make_lab_cluster(nodes, transport),
+        host_model=HostModel.MEASURED,
+        pmxcfs_quirks=PMXCFS_9_1_6,
+        **scenario,
     )
 
 

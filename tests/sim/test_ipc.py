@@ -3,8 +3,11 @@
 from itertools import pairwise
 
 import pytest
+from msgspec.structs import replace
 
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from tests.sim.runs import find_events, run_cluster, run_faults, run_file, seconds
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.protocols.corosync.effects import CpgDelivered
 from totemviz.protocols.pmxcfs.linux_errno import Errno
@@ -106,7 +109,10 @@ def test_write_during_a_failed_join_fails_and_does_not_block_later_writes() -> N
         "power_loss node=2 at=10889360641ns",
         "expected_votes node=1 votes=1 at=17800ms",
     )
-    timeline = run_faults(30, *faults, ha=True).timeline
+    scenario, conf = build_scenario(ClusterOptions(ha=True, fault=faults))
+    world = World(replace(scenario, pmxcfs_quirks=PMXCFS_9_1_6), conf)  # Only a join on the old handle fails.
+    world.run_until(seconds(30))
+    timeline = world.timeline
     [failed_ns] = [event.time_ns for event, log in find_events(timeline, Log) if log.text.startswith("cpg_join failed")]
     results = [body.result for event, body in find_events(timeline, ev.WriteFinished) if event.time_ns == failed_ns]
     assert results == [-Errno.EBUSY]

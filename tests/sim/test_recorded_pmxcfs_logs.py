@@ -5,7 +5,7 @@ link is restored 7.1 s later.
 
 PIDs, epochs, and the interleaving of the two state machines are ignored. So are two races that also vary on real nodes:
 whether the quorum or the CPG notification arrives first, and whether pmxcfs must retry a send because corosync is still
-synchronizing.
+synchronizing. The recorded pmxcfs 9.1.6 doesn't log a write that it couldn't confirm.
 """
 
 import re
@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.paths import TESTS
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from tests.sim.runs import run_cluster, seconds
 from totemviz.protocols.totem.effects import Log
 from totemviz.sim.host.threads import HostModel
@@ -41,6 +42,7 @@ def world() -> World:
         StopClusterServices(at=seconds(28), node=1),
         host_model=HostModel.MEASURED,
         cluster=ClusterSpec(conf_text=CONF.read_text()),
+        pmxcfs_quirks=PMXCFS_9_1_6,
     )
 
 
@@ -57,8 +59,8 @@ def get_log_lines(world: World, node: int, after_s: float = 0, before_s: float =
 
 
 def group_by_source(lines: list[str]) -> dict[str, list[str]]:
-    """Group log lines by domain, with quorum lines in their own group and retry lines removed."""
-    stable_lines = [line for line in lines if "cpg_send_message retried" not in line]
+    """Group log lines by domain, with quorum lines in their own group and the ignored lines removed."""
+    stable_lines = [line for line in lines if not re.search("cpg_send_message retried|could not confirm", line)]
     quorum = [line for line in stable_lines if line.endswith(" quorum")]
     by_domain = {domain: [line for line in stable_lines if line.startswith(f"[{domain}]")] for domain in DOMAINS}
     by_domain["status"] = [line for line in by_domain["status"] if line not in quorum]

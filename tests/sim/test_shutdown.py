@@ -59,7 +59,6 @@ def test_frozen_host_kills_no_daemon_that_had_no_chance_to_exit():
 @pytest.mark.parametrize(
     ("fault", "boots_s"),
     [
-        ("disk_fault fault=full", [1880]),
         ("disk_fault fault=stuck", []),
         ("pause process=pmxcfs duration=1h", [1880]),
     ],

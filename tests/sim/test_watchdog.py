@@ -69,8 +69,7 @@ def test_quorum_loss_loses_the_lock_and_fences_the_node(partitioned: World) -> N
     assert get_lrm_states(partitioned)[:3] == ["wait_for_agent_lock", "active", "lost_agent_lock"]
     messages = get_log_lines(partitioned, "pve-ha-lrm")
     lost = "lost lock 'ha_agent_pve3_lock - cfs lock update failed - "
-    reasons = ("Permission denied", "Device or resource busy", "Operation not permitted")
-    assert any(lost + reason in messages for reason in reasons), "real nodes log each of these for a renewal in flight"
+    assert lost + "Input/output error" in messages, "the renewal was in flight"
     assert round(warned[0] - last, 3) == 51
     assert round(expired[0] - last, 3) == 61
     assert fenced[0] - expired[0] == pytest.approx(11, abs=1e-6), (

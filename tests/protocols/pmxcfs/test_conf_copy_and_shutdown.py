@@ -83,7 +83,7 @@ def test_clean_shutdown(tmp_path):
     names = [getattr(effect, "call", type(effect).__name__) for effect in effects]
     assert names == ["FuseReply", "leave", "finalize", "leave", "finalize", "PmxcfsExited"]
     assert host.log("main", since) == ["teardown filesystem", "exit proxmox configuration filesystem (0)"]
-    assert host.results[waiting] == -16
+    assert host.results[waiting] == -5, "the other node might still apply the write"
     assert host.log("status", since) == [], "the loss of quorum isn't logged"
     assert bus.daemon(2)._database._connection is None
     host.daemon = None

@@ -269,7 +269,7 @@ def test_queued_messages_are_resent_when_a_node_joins(tmp_path):
     assert len(bus.indices()) == 1
 
 
-def test_blocked_writers_get_ebusy_when_node_rejoins(tmp_path):
+def test_blocked_writers_get_eio_when_node_leaves(tmp_path):
     bus = start_cluster(tmp_path, 2)
     bus.run(10)
     bad = NormalMessage(99, 1, 0, 1, b"")
@@ -277,10 +277,8 @@ def test_blocked_writers_get_ebusy_when_node_rejoins(tmp_path):
     call_id = bus.call(1, "create", "f")
     bus.deliver_all()
     assert "received unknown message type (msg_type == 99)" in bus.hosts[1].log("dcdb")
-    assert call_id not in bus.hosts[1].results, "the call is still blocked"
-    bus.run(1)
-    assert bus.hosts[1].results[call_id] == -16
-    bus.run(8)
+    assert bus.hosts[1].results[call_id] == -5
+    bus.run(2)
     assert len(bus.indices()) == 1
     assert bus.daemon(1).dcdb.mode is DfsmMode.SYNCED
 
@@ -302,8 +300,9 @@ def test_reconnects_after_corosync_exits(tmp_path):
         "[status] notice: node lost quorum",
         "[dcdb] crit: cpg_dispatch failed: CS_ERR_LIBRARY",
         "[dcdb] crit: cpg_leave failed: CS_ERR_LIBRARY",
+        "[dcdb] crit: could not confirm the create of 'f', other nodes might have applied it",
     ]
-    assert host.results[waiting] == -16
+    assert host.results[waiting] == -5
     since = len(host.outputs)
     bus.run(1)
     expected = with_init_failures(CONNECT_FAILURE_LINES)

@@ -217,13 +217,14 @@ def test_failed_write_stops_node_permanently(tmp_path):
     bus.run(20)
     assert bus.hosts[2].log("dcdb", since[2]) == [
         "serious internal error - stop cluster connection",
+        "could not confirm the create of 'f', other nodes might have applied it",
         "can't initialize service",
     ]
     assert bus.daemon(2).dcdb.mode is DfsmMode.ERROR
     assert bus.daemon(2).status.mode is DfsmMode.SYNCED, "the node still appears online"
     assert bus.daemon(1).memdb.read("f") == b""
     assert bus.call_and_wait(1, "create", "g") == 0
-    assert bus.call_and_wait(2, "create", "h") is None, "this writer blocks forever, as in pmxcfs"
+    assert bus.call_and_wait(2, "create", "h") == -16
 
 
 def test_node_rejoins_after_failed_commit_and_stops_at_first_message(tmp_path):
@@ -355,6 +356,11 @@ def test_failed_resend_makes_node_leave_group(tmp_path):
     bus.hosts[2].busy_calls = 0
     log = bus.hosts[2].log("dcdb", since[2])
     failed = log.index("dfsm_resend_queue failed")
-    assert log[failed - 1 : failed + 2 : 2] == ["cpg_send_message retried 100 times", "leaving CPG group"]
+    assert log[failed - 2 : failed + 2] == [
+        "cpg_send_message retried 100 times",
+        "cpg_send_message failed: CS_ERR_TRY_AGAIN",
+        "dfsm_resend_queue failed",
+        "leaving CPG group",
+    ]
     bus.run(20)
     assert len(bus.indices()) == 1

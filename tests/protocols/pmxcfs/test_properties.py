@@ -45,12 +45,7 @@ calls = st.one_of(
 )
 
 
-INVARIANT_SAFE_QUIRKS = PmxcfsQuirks(
-    synced_applies_unsynced_messages=False,
-    truncate_makes_size_without_data=False,
-    rename_forgets_target_early=False,
-    rmdir_forgets_guest=False,
-)
+INVARIANT_SAFE_QUIRKS = PmxcfsQuirks(synced_applies_unsynced_messages=False, rmdir_forgets_guest=False)
 """Quirks without the bugs that would violate the invariants. `test_quirks` covers those bugs."""
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.protocols.pmxcfs.bus import fail_writes, open_database, output_positions, start_cluster
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import PmxcfsExited
 from totemviz.protocols.pmxcfs.memdb import Memdb
@@ -36,7 +37,7 @@ def test_extending_empty_file_sets_size_without_data(tmp_path, quirk_enabled):
 
 
 def test_next_write_ignores_size_without_data():
-    memdb = Memdb()
+    memdb = Memdb(quirks=PMXCFS_9_1_6)
     memdb.create("f", 1, TIME_S)
     memdb.write("f", b"", 1, TIME_S, offset=9, truncate=True)
     memdb.write("f", b"x", 1, TIME_S, offset=2)
@@ -46,7 +47,7 @@ def test_next_write_ignores_size_without_data():
 
 def test_each_leader_crashes_when_sending_file_without_data(tmp_path):
     """In a real cluster, two daemons crashed within a second after the third node rejoined."""
-    bus = start_cluster(tmp_path, 3)
+    bus = start_cluster(tmp_path, 3, quirks=PMXCFS_9_1_6)
     bus.call_and_wait(1, "create", "f")
     bus.call_and_wait(1, "write", "f", offset=4, truncate=True)
     bus.crash(3)
@@ -80,6 +81,19 @@ def test_failed_rename_removes_target_from_memory(tmp_path, quirk_enabled):
     assert (encode_index(restarted.entries) == before) is not quirk_enabled
 
 
+def test_by_default_truncating_fills_with_zeros_and_useless_renames_change_nothing():
+    memdb = Memdb()
+    for path in ("d", "d/x", "empty"):
+        memdb.mkdir(path, 1, TIME_S)
+    memdb.create("d/f", 1, TIME_S)
+    memdb.write("d/f", b"", 1, TIME_S, offset=4, truncate=True)
+    assert memdb.read("d/f") == bytes(4)
+    before = memdb.index()
+    outcomes = [memdb.rename(path, to, 2, TIME_S) for path, to in (("d/f", "d//f"), ("d", "d/"), ("d", "empty"))]
+    assert [(outcome.result, outcome.change) for outcome in outcomes] == [(0, None), (0, None), (-39, None)]
+    assert memdb.index() == before
+
+
 @pytest.mark.parametrize(("quirk_enabled", "vmids"), [(True, []), (False, [100])])
 def test_removing_a_directory_drops_the_guest_with_its_name(quirk_enabled, vmids):
     memdb = Memdb(quirks=PmxcfsQuirks(rmdir_forgets_guest=quirk_enabled))
@@ -92,7 +106,7 @@ def test_removing_a_directory_drops_the_guest_with_its_name(quirk_enabled, vmids
 
 def test_reusing_lost_name_prevents_startup(tmp_path):
     """On a real node, a failed `mv -T` followed by `mkdir` made the next start fail."""
-    bus = start_cluster(tmp_path, 2)
+    bus = start_cluster(tmp_path, 2, quirks=PMXCFS_9_1_6)
     for path in ("d", "d/x", "empty"):
         bus.call_and_wait(1, "mkdir", path)
     bus.call_and_wait(1, "rename", "d", "empty")
@@ -130,6 +144,6 @@ def test_writers_hang_in_error_mode(tmp_path, quirk_enabled):
     fail_writes(bus, 2)
     assert bus.call_and_wait(2, "create", "f") == -5, "the failed write returns EIO"
     assert bus.daemon(2).dcdb.mode is DfsmMode.ERROR
-    assert bus.call_and_wait(2, "create", "h") == (None if quirk_enabled else -5)
+    assert bus.call_and_wait(2, "create", "h") == (None if quirk_enabled else -16)
     bus.run(7200)
     assert bus.call_and_wait(1, "create", "g") == 0

@@ -13,6 +13,7 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.protocols.pmxcfs.database import Database, DatabaseError, TreeLoadError
 from totemviz.protocols.pmxcfs.log_escape import escape_to_ascii
 from totemviz.protocols.pmxcfs.memdb import Memdb, OperationResult
@@ -70,7 +71,7 @@ def apply_operation(
 def test_operations_match_recorded_results_and_index():
     disk = make_disk()
     database = make_database(disk)
-    memdb = Memdb(database.open(TIME_S)[0])
+    memdb = Memdb(database.open(TIME_S)[0], PMXCFS_9_1_6)
     results = Counter()
     restarts = Counter()
     for number, record in enumerate(load_records("operations.jsonl.gz")):

@@ -189,6 +189,10 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
         return [failure, f"VMID {guest.vmid} is already in use on {format_host(state, guest.node)}."]
     if write.is_only_temporary:
         return [failure, f"The write reached only a temporary file, so it didn't change {basename(write.path)}."]
+    if any(change.is_unconfirmed for change in write.list_effective_changes()):
+        return [failure, "With this error, other nodes might still apply the change."]
+    if any(change.is_unconfirmed for change in write.changes):
+        return [failure, f"Other nodes might create its temporary file, but {basename(write.path)} is unchanged."]
     sent_changes = (change for change in write.list_effective_changes() if change.is_ordered)
     if any(change.result is None for change in sent_changes):
         return [failure, "The change was sent, so it might survive."]

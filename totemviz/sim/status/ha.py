@@ -219,7 +219,7 @@ class MasterReporter(Reporter):
     def _read_lock_deadline_ns(self, waiting: Host, name: str) -> int | None:
         """Return when a lock times out for a host that is waiting for it, or None if that isn't known.
 
-        Only the timer of the node with the lowest ID counts, and a synchronization can restart that timer.
+        Only the timer of the node with the lowest ID counts, and a synchronization can update that timer.
         """
         group = (self._world.hosts[node] for node in _list_pmxcfs_members(waiting))
         lowest = next(filter(_is_quorate, group), None)

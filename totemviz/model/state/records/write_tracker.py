@@ -24,6 +24,7 @@ from totemviz.model.state.records.writes import (
     WriteStageRecord,
 )
 from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.protocols.totem import effects as totem
 
@@ -326,6 +327,8 @@ class WriteTracker:
         for ref in self._by_call.pop((event.node, body.call_id), ()):
             if self._get_change(ref).result is None:
                 self._get_mutable_change(ref).result = body.result
+            if body.result == -Errno.EIO:
+                self._get_mutable_change(ref).is_unconfirmed = True
 
     def on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
         """Record the end time and the result of a write, which is the stage `FINISHED`."""

@@ -37,6 +37,7 @@ class FileOperationProgress(msgspec.Struct):
         ordered_ns: When the message got that sequence number.
         version: The version of /etc/pve after the operation.
         result: The result of the operation, which is negative for an error number, or None if it isn't known yet.
+        is_unconfirmed: Whether the client got EIO, which means that other nodes might apply the operation anyway.
         delivered: When corosync delivered the message to pmxcfs.
         skipped: When Totem delivered the message on a node whose pmxcfs wasn't in its group.
         applied: When pmxcfs applied the operation in memory, or got its result through a state transfer.
@@ -54,6 +55,7 @@ class FileOperationProgress(msgspec.Struct):
     ordered_ns: int = NOT_REACHED
     version: int = NOT_REACHED
     result: int | None = None
+    is_unconfirmed: bool = False
     delivered: dict[int, int] = {}
     skipped: dict[int, int] = {}
     applied: dict[int, int] = {}
