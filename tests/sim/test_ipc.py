@@ -100,7 +100,7 @@ def test_leave_fails_if_corosync_dies_while_pmxcfs_is_stopping() -> None:
 
 
 def test_write_during_a_failed_join_fails_and_does_not_block_later_writes() -> None:
-    """Use the story `expected-votes-during-rejoin`, in which the CRM writes while pmxcfs is in `cpg_join`.
+    """With pmxcfs 9.1.6, the CRM in the story `expected-votes-during-rejoin` writes while pmxcfs is in `cpg_join`.
 
     The write's multicast is made when the join returns, so it also overlaps the `cpg_finalize` that follows.
     """

@@ -190,7 +190,7 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
     if write.is_only_temporary:
         return [failure, f"The write reached only a temporary file, so it didn't change {basename(write.path)}."]
     if any(change.is_unconfirmed for change in write.list_effective_changes()):
-        return [failure, "With this error, other nodes might still apply the change."]
+        return [failure, "With this error, the change might have been applied anyway."]
     if any(change.is_unconfirmed for change in write.changes):
         return [failure, f"Other nodes might create its temporary file, but {basename(write.path)} is unchanged."]
     sent_changes = (change for change in write.list_effective_changes() if change.is_ordered)
