@@ -85,8 +85,8 @@ class HaCommandIgnored(Observation, frozen=True, gc=False, tag="ha_command_ignor
     """The HA master on this node read a command from its queue, and didn't carry it out.
 
     `command` is the queued line, such as `migrate vm:100 pve2`. `reason` is `unknown_service`, `node_not_online`,
-    `disarmed`, `not_needed` (the requested state already applies), `state_changed` (the service entered another
-    state first, which discards a pending command), or `invalid`.
+    `node_affinity` (a rule doesn't allow the move), `disarmed`, `not_needed` (the requested state already applies),
+    `state_changed` (the service entered another state first, which discards a pending command), or `invalid`.
     """
 
     command: str

@@ -21,12 +21,6 @@ from totemviz.protocols.ha import file_formats
 from totemviz.protocols.ha.states import ServiceState
 from totemviz.protocols.ha.syscalls import PMXCFS_DOWN_ERROR, SyscallError
 
-MAX_STATUS_AGE_S = 30
-"""An HA daemon whose status is older than this is shown as possibly dead."""
-
-MIN_STATUS_AGE_S = -2
-"""A status whose timestamp is further in the future than this is shown as time drift."""
-
 _PVECM_TEMPLATES = tomllib.loads(Path(__file__).with_name("pvecm.toml").read_text(encoding="utf-8"))
 _INACTIVE_SERVICE_STATES = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceState.ERROR, ServiceState.REQUEST_START)
 
@@ -127,9 +121,9 @@ def _describe_lrm(name: str, lrm: file_formats.LrmStatus, status: file_formats.M
 
 def _describe_status_age(now_s: int, timestamp_s: int) -> str:
     age_s = now_s - timestamp_s
-    if age_s > MAX_STATUS_AGE_S:
+    if age_s > file_formats.MAX_STATUS_AGE_S:
         return "old timestamp - dead?"
-    return "detected time drift!" if age_s < MIN_STATUS_AGE_S else "active"
+    return "detected time drift!" if age_s < file_formats.MIN_STATUS_AGE_S else "active"
 
 
 def _format_date(timestamp_s: int) -> str:

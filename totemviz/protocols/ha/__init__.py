@@ -13,14 +13,15 @@ The main modules are:
   stops guests through `resource_agent`.
 - `crm`: the cluster resource manager on each node. One of them is the HA master.
 - `daemon_base`: the main loop that the LRM and the CRM share.
-- `manager`: the master's work in each round, which uses `node_status`, `crm_commands`, `service_transitions`, and
-  `placement`.
+- `manager`: the master's work in each round, which uses `node_status`, `crm_commands`, `service_transitions`,
+  `affinity_rules`, and `placement`.
+- `request_checks`: the reasons for which the master and `ha-manager` refuse a request.
 - `watchdog_mux`: the watchdog multiplexer, which lets the watchdog reset the node if a client is silent for a minute.
 - `file_formats`, `cluster_fs`: the formats of the files in /etc/pve, and access to the files and locks.
 
 The state machines are defined as tables: `STATES` in each daemon class, `service_transitions.SERVICE_STATES`, and
 `states.NODE_STATES`.
 
-Citations name a file and function of pve-ha-manager 5.2, such as `LRM.pm: work`. These features aren't simulated:
+Citations name a file and function of pve-ha-manager, such as `LRM.pm: work`. These features aren't simulated:
 scheduling by CPU and memory, hardware fencing, resource affinity, and the HA groups of Proxmox VE 8.
 """

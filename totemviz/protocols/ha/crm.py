@@ -113,8 +113,7 @@ class ClusterResourceManager(HaDaemon):
         if has_other_master and status.node_status.get(master) is HaNodeState.ONLINE:
             return False
         for node, state in status.node_status.items():
-            request = status.node_request.get(node, file_formats.NodeMaintenanceRequest())
-            if state is HaNodeState.MAINTENANCE and not request.maintenance:
+            if state is HaNodeState.MAINTENANCE and not status.is_maintenance_requested(node):
                 return True  # Only a master can end the node's maintenance mode.
         commands = yield ReadFileCall(file_formats.CRM_COMMANDS_PATH)
         return bool(commands or status.service_status or status.disarm)

@@ -4,9 +4,34 @@ The HA master executes them. A service is an HA-managed guest, which is identifi
 Disarming HA turns off fencing and recovery in the whole cluster.
 """
 
-from totemviz.protocols.ha.file_formats import DisarmStatus, HaResource, NodeMaintenanceRequest
+from typing import NamedTuple
+
+from totemviz.protocols.ha.file_formats import (
+    DisarmStatus,
+    HaResource,
+    JsonCrmCommand,
+    MigrationOptions,
+    NodeMaintenanceRequest,
+    decode_json,
+    format_migration_options,
+)
 from totemviz.protocols.ha.manager_api import ManagerApi
+from totemviz.protocols.ha.request_checks import check_maintenance_request, check_move_target
 from totemviz.protocols.ha.states import HaNodeState
+from totemviz.protocols.ha.syscalls import SyscallError
+
+
+class _Move(NamedTuple):
+    """A request to move the service `sid` to the node named `node`. `task` is "migrate" or "relocate"."""
+
+    task: str
+    sid: str
+    node: str
+    options: MigrationOptions
+
+    def __str__(self) -> str:
+        command = f"{self.task} {self.sid} {self.node}"
+        return f"{command} {format_migration_options(self.options)}" if self.options else command
 
 
 def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, HaResource]) -> None:
@@ -16,8 +41,10 @@ def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, 
     An invalid command is logged and ignored. `resources` holds the configured HA resources by service ID.
     """
     match command.split():
+        case _ if command.startswith("{"):
+            _execute_json_command(manager, command, resources)
         case ["migrate" | "relocate" as task, sid, node]:
-            _request_move(manager, command, task, sid, node)
+            _request_move(manager, _Move(task, sid, node, {}), resources)
         case ["stop", sid, timeout_s] if timeout_s.isdecimal():
             _request_stop(manager, command, sid, int(timeout_s))
         case ["enable-node-maintenance", node]:
@@ -29,8 +56,29 @@ def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, 
         case ["arm-ha"]:
             _arm(manager, resources)
         case _:
-            manager.host.log("err", f"unable to parse crm command: {command}")
-            manager.host.report_ignored_command(command, "invalid")
+            _reject_invalid(manager, command, f"unable to parse crm command: {command}")
+
+
+def _execute_json_command(manager: ManagerApi, command: str, resources: dict[str, HaResource]) -> None:
+    """Execute a migration with options (`Manager.pm: handle_crm_json_command`)."""
+    try:
+        request = decode_json(command.encode(), JsonCrmCommand)
+    except SyscallError as error:
+        _reject_invalid(manager, command, f"unable to decode JSON command: '{command}' - {error}")
+        return
+    if request.task is None:
+        _reject_invalid(manager, command, f"unable to handle JSON command without 'task': '{command}'")
+    elif request.task != "migrate":
+        _reject_invalid(manager, command, f"unable to handle unknown JSON command: '{command}'")
+    elif request.sid is None or request.node is None:
+        _reject_invalid(manager, command, f"'migrate' JSON command without sid or node: '{command}'")
+    else:
+        _request_move(manager, _Move(request.task, request.sid, request.node, request.options or {}), resources)
+
+
+def _reject_invalid(manager: ManagerApi, command: str, message: str) -> None:
+    manager.host.log("err", message)
+    manager.host.report_ignored_command(command, "invalid")
 
 
 def _request_stop(manager: ManagerApi, command: str, sid: str, timeout_s: int) -> None:
@@ -42,37 +90,33 @@ def _request_stop(manager: ManagerApi, command: str, sid: str, timeout_s: int) -
         manager.host.report_ignored_command(command, "unknown_service")
 
 
-def _request_move(manager: ManagerApi, command: str, task: str, sid: str, node: str) -> None:
+def _request_move(manager: ManagerApi, move: _Move, resources: dict[str, HaResource]) -> None:
+    """Store a move in the service's status, unless it is refused (`Manager.pm: handle_crm_motion_command`)."""
     log = manager.host.log
-    service = manager.services.get(sid)
+    command = str(move)
+    service = manager.services.get(move.sid)
+    # While HA is disarmed, the master keeps the services whose configuration has been removed.
+    resource = resources.get(move.sid) or HaResource(move.sid, failback=False)
     if service is None:
         log("err", f"crm command error - no such service: {command}")
         manager.host.report_ignored_command(command, "unknown_service")
-    elif manager.nodes[node] is not HaNodeState.ONLINE:
-        log("err", f"crm command error - node not online: {command}")
-        manager.host.report_ignored_command(command, "node_not_online")
-    elif node == service.node:
-        log("info", f"ignore crm command - service already on target node: {command}")
-        manager.host.report_ignored_command(command, "not_needed")
+    elif refusal := check_move_target(manager.status, service, move.node):
+        log(refusal.level, f"ignore crm command '{command}' - {refusal.text}")
+        manager.host.report_ignored_command(command, refusal.reason)
+    elif manager.placement.forbids_move(resource, move.node):
+        log("err", f"crm command '{command}' error - service '{move.sid}' is not allowed on node '{move.node}'")
+        manager.host.report_ignored_command(command, "node_affinity")
     else:
         log("info", f"got crm command: {command}")
-        service.cmd = [task, node]
+        service.cmd = [move.task, move.node, move.options]
 
 
 def _enable_maintenance(manager: ManagerApi, command: str, node: str) -> None:
-    log = manager.host.log
-    state = manager.nodes[node]
-    if manager.status.disarm is not None:
-        log("warning", f"ignoring maintenance command for node {node} - HA stack is disarmed")
-        manager.host.report_ignored_command(command, "disarmed")
-    elif state is HaNodeState.ONLINE:
-        manager.status.node_request[node] = NodeMaintenanceRequest(maintenance=1)
-    elif state is HaNodeState.MAINTENANCE:
-        log("info", f"ignoring crm command - node {node} is already in maintenance state")
-        manager.host.report_ignored_command(command, "not_needed")
+    if refusal := check_maintenance_request(manager.status, node):
+        manager.host.log(refusal.level, f"ignoring maintenance mode request for node '{node}' - {refusal.text}")
+        manager.host.report_ignored_command(command, refusal.reason)
     else:
-        log("err", f"crm command error - node not online: {command}")
-        manager.host.report_ignored_command(command, "node_not_online")
+        manager.status.node_request[node] = NodeMaintenanceRequest(maintenance=1)
 
 
 def _disable_maintenance(manager: ManagerApi, node: str) -> None:

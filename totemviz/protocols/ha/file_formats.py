@@ -5,7 +5,7 @@ The formats follow `PVE/HA/Config.pm` and `PVE/SectionConfig.pm`, and the defaul
 """
 
 import re
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -17,6 +17,10 @@ CRM_COMMANDS_PATH = "ha/crm_commands"
 RESOURCES_PATH = "ha/resources.cfg"
 RULES_PATH = "ha/rules.cfg"
 DATACENTER_PATH = "datacenter.cfg"
+MAX_STATUS_AGE_S = 30
+"""`ha-manager` considers a daemon possibly dead if its status file is older than this."""
+MIN_STATUS_AGE_S = -2
+"""`ha-manager` assumes a time drift if the timestamp of a status file is further in the future than this."""
 CONFIG_DIRECTORIES = {"vm": "qemu-server", "ct": "lxc"}
 """The subdirectory of `nodes/NODE` that holds the configurations of each type of HA resource."""
 
@@ -24,6 +28,9 @@ _HEADER = re.compile(r"(?P<type>\S+):\s*(?P<name>\S+)\s*")
 _OPTION = re.compile(r"\s+(?P<key>\S+)(?:\s+(?P<value>.*\S))?\s*")
 _RULE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]+")
 _NODE = re.compile(r"(?P<name>[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)(?::(?P<priority>\d+))?")
+
+type MigrationOptions = dict[str, Any]
+"""The options of a migration, such as `with-conntrack-state`. They are logged, but their effects aren't simulated."""
 
 
 class ServiceStatus(msgspec.Struct, omit_defaults=True):
@@ -37,7 +44,9 @@ class ServiceStatus(msgspec.Struct, omit_defaults=True):
         running: 1 if the LRM has confirmed that the guest is running, and otherwise 0.
         failed_nodes: The names of the nodes on which the guest has failed to start.
         maintenance_node: The name of the node to return to after its maintenance, or "".
-        cmd: A pending command of the administrator, such as `["migrate", "pve2"]` or `["stop", 30]`, or an empty list.
+        migrate_options: The options of the current migration.
+        cmd: A pending command of the administrator, such as `["migrate", "pve2", {}]` or `["stop", 30]`, or an empty
+            list. The third element holds the options of a move. It can be None, and is missing before version 5.2.6.
     """
 
     state: ServiceState
@@ -48,7 +57,28 @@ class ServiceStatus(msgspec.Struct, omit_defaults=True):
     running: int = 0
     failed_nodes: list[str] = []
     maintenance_node: str = ""
-    cmd: list[str | int] = []
+    migrate_options: MigrationOptions = msgspec.field(default_factory=dict, name="migrate-options")
+    cmd: list[str | int | MigrationOptions | None] = []
+
+
+class JsonCrmCommand(msgspec.Struct):
+    """A line of `ha/crm_commands` in JSON, which is used for a migration with options.
+
+    Attributes:
+        task: "migrate", which is the only task that has this form.
+        sid: The service ID, such as `vm:100`.
+        node: The name of the target node.
+    """
+
+    task: str | None = None
+    sid: str | None = None
+    node: str | None = None
+    options: MigrationOptions | None = None
+
+
+def format_migration_options(options: MigrationOptions) -> str:
+    """Return the options as the HA master logs them, which is JSON with sorted keys."""
+    return msgspec.json.encode(options, order="sorted").decode()
 
 
 class NodeMaintenanceRequest(msgspec.Struct, omit_defaults=True):
@@ -87,6 +117,10 @@ class ManagerStatus(msgspec.Struct, omit_defaults=True):
     service_status: dict[str, ServiceStatus] = {}
     node_request: dict[str, NodeMaintenanceRequest] = {}
     disarm: DisarmStatus | None = None
+
+    def is_maintenance_requested(self, node: str) -> bool:
+        """Return whether an administrator has requested maintenance mode for the node with the name `node`."""
+        return node in self.node_request and bool(self.node_request[node].maintenance)
 
 
 class CommandResult(msgspec.Struct):
@@ -152,18 +186,20 @@ class HaResource(msgspec.Struct):
 
 
 class NodeAffinityRule(NamedTuple):
-    """A rule that places guests on preferred nodes.
+    """A rule that places guests on certain nodes, or keeps them off those nodes.
 
     Attributes:
         resources: The service IDs of the guests.
         nodes: The priority of each node, by name. Higher priorities are preferred.
-        strict: Whether the guests can run only on these nodes.
+        strict: Whether the rule applies even if it leaves no node for the guests.
+        is_negative: Whether `nodes` lists the nodes to avoid.
     """
 
     name: str
     resources: tuple[str, ...]
     nodes: dict[str, int]
     strict: bool
+    is_negative: bool = False
 
 
 class Section(NamedTuple):
@@ -239,7 +275,9 @@ def parse_rules(content: bytes | None) -> list[NodeAffinityRule]:
         priorities = {match["name"]: int(match["priority"] or 0) for match in matches if match is not None}
         resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))
         if priorities and resources:
-            rules.append(NodeAffinityRule(name, resources, priorities, _is_true(options.get("strict", "0"))))
+            is_strict = _is_true(options.get("strict", "0"))
+            is_negative = options.get("affinity") == "negative"
+            rules.append(NodeAffinityRule(name, resources, priorities, is_strict, is_negative))
     return rules
 
 

@@ -17,7 +17,7 @@ import msgspec
 from totemviz.protocols.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
 from totemviz.protocols.ha.file_formats import CommandResult, HaResource, LrmStatus, ServiceStatus, get_lrm_status_path
 from totemviz.protocols.ha.resource_agent import ServiceCommand, execute_command
-from totemviz.protocols.ha.service_transitions import SERVICE_STATES
+from totemviz.protocols.ha.service_transitions import SERVICE_STATES, STATES_DEFERRING_DISARM
 from totemviz.protocols.ha.states import AgentExitCode, HaNodeState, ServiceState
 from totemviz.protocols.ha.syscalls import (
     DaemonProcessApi,
@@ -94,6 +94,10 @@ class LocalResourceManager(HaDaemon):
         self._idle_rounds = 0
         self._services: dict[str, ServiceStatus] = {}
         self._node_state = HaNodeState.UNKNOWN
+        self._has_current_status = False
+        """Whether the manager status could be read at the start of this round."""
+        self._resources: dict[str, HaResource] | None = None
+        """The HA resources by service ID, or None if they haven't been read in this round."""
         self._workers: dict[str, LrmWorker] = {}
         """The queued or running command of each service, by service ID."""
         self._results: dict[str, CommandResult] = {}
@@ -102,12 +106,13 @@ class LocalResourceManager(HaDaemon):
         """The number of start retries for each service."""
 
     def work(self) -> HaCoroutine[bool]:
+        self._resources = None
         if not self.status_written:
             self.status_written = yield from self._write_status()
             if not self.status_written:
                 yield SleepCall(IDLE_ROUND_S)
                 return not self._shutdown_requested
-        yield from self._read_manager_status()
+        self._has_current_status = yield from self._read_manager_status()
         return (yield from super().work())
 
     # Shutdown
@@ -118,8 +123,14 @@ class LocalResourceManager(HaDaemon):
         `job` is "reboot" or "shutdown" if systemd is stopping the whole node, or "" if only the daemon is stopping.
 
         The resulting `mode` is written to the node's status file for the master. A repeated request is ignored.
+        A disarmed LRM exits without stopping any guest.
         """
         if self._shutdown_requested:
+            return
+        if self.mode == "disarm":
+            # Any other mode would arm the watchdog again, and could wait forever for the master to freeze the guests.
+            self.host.log("info", "got shutdown request while HA stack is disarmed - safely exiting")
+            self._shutdown_requested = True
             return
         policy = (yield from self.fs.read_datacenter_setting("ha", "shutdown_policy")) or "conditional"
         if job:
@@ -178,16 +189,34 @@ class LocalResourceManager(HaDaemon):
             self.host.log("err", f"updating service status from manager failed: {error}")
             return False
         self._services = status.service_status
+        self._results = {uid: result for uid, result in self._results.items() if self._is_current_command(uid)}
         self._node_state = status.node_status.get(self.host.name, HaNodeState.UNKNOWN)
         if not self._shutdown_requested:
-            request = status.node_request.get(self.host.name)
-            if request is not None and request.maintenance:
+            if status.is_maintenance_requested(self.host.name):
                 self.mode = "maintenance"
             elif status.disarm is not None:
                 self.mode = "disarm"
             elif self.mode in ("maintenance", "disarm"):
                 self.mode = "active"
         return True
+
+    def _read_resources(self) -> HaCoroutine[dict[str, HaResource]]:
+        """Return the HA resources by service ID. The file is read at most once in each round."""
+        if self._resources is None:
+            self._resources = yield from self.fs.read_resources()
+        return self._resources
+
+    def _is_current_command(self, uid: str) -> bool:
+        """Return whether the master still wants the result of the command with this ID."""
+        return any(service.uid == uid for service in self._services.values())
+
+    def _list_services_to_manage(self) -> dict[str, ServiceStatus]:
+        """Return this node's services by ID. In disarm mode, only those that delay the disarm are included."""
+        return {
+            sid: service
+            for sid, service in self._services.items()
+            if service.node == self.host.name and (self.mode != "disarm" or service.state in STATES_DEFERRING_DISARM)
+        }
 
     @property
     def _must_be_fenced(self) -> bool:
@@ -209,8 +238,8 @@ class LocalResourceManager(HaDaemon):
     def _manage_guests(self) -> HaCoroutine[int]:
         """Queue and run a command for each service on this node, and return how many are unfinished."""
         self._restarts = {sid: tries for sid, tries in self._restarts.items() if sid in self._services}
-        for sid, service in self._services.items():
-            if service.node == self.host.name and service.uid and SERVICE_STATES[service.state].has_lrm_command:
+        for sid, service in self._list_services_to_manage().items():
+            if service.uid and SERVICE_STATES[service.state].has_lrm_command:
                 self._queue_command(ServiceCommand(sid, service.state, service.target, service.timeout), service.uid)
         return (yield from self._run_workers())
 
@@ -222,8 +251,10 @@ class LocalResourceManager(HaDaemon):
         if uid in self._results and command.state != ServiceState.STOPPED:
             return
         worker = self._workers.get(command.sid)
-        if worker is None or not worker.pid:
+        if worker is None:
             self._workers[command.sid] = LrmWorker(command, uid)
+        elif not worker.pid:  # The new command keeps the old one's place in the queue.
+            self._workers[command.sid] = LrmWorker(command, uid, tries=worker.tries)
 
     def _run_workers(self) -> HaCoroutine[int]:
         """Run queued commands for about 8 seconds at most, and return how many are unfinished.
@@ -233,7 +264,7 @@ class LocalResourceManager(HaDaemon):
         start_s = self.host.now_s
         setting = yield from self.fs.read_datacenter_setting("max_workers")
         max_workers = int(setting or 0) or DEFAULT_MAX_WORKERS
-        resources = yield from self.fs.read_resources()
+        resources = yield from self._read_resources()
         while self.host.now_s - start_s <= WORKER_LOOP_TIMEOUT_S:
             busy = yield from self._reap_workers()
             waiting = [worker for worker in self._workers.values() if not worker.pid]
@@ -278,14 +309,12 @@ class LocalResourceManager(HaDaemon):
             return
         if command.state == ServiceState.STARTED:
             code = yield from self._apply_restart_policy(command.sid, code)
-        if code != AgentExitCode.TRY_AGAIN:
+        if code != AgentExitCode.TRY_AGAIN and self._is_current_command(worker.uid):
             self._results[worker.uid] = CommandResult(command.sid, command.state, code)
-            current_uids = {service.uid for service in self._services.values()}
-            self._results = {uid: result for uid, result in self._results.items() if uid in current_uids}
 
     def _apply_restart_policy(self, sid: str, code: int) -> HaCoroutine[int]:
         """Return TRY_AGAIN for a failed start that has retries left (`max_restart`), or else `code`."""
-        resource = (yield from self.fs.read_resources()).get(sid)
+        resource = (yield from self._read_resources()).get(sid)
         tried = self._restarts.get(sid, 0)
         if code == AgentExitCode.ERROR:
             if resource is not None and tried < resource.max_restart:
@@ -310,7 +339,8 @@ class LocalResourceManager(HaDaemon):
             self.enter_state(ACTIVE)
 
     def _decide_waiting(self) -> HaCoroutine[None]:
-        if self.mode != "disarm" and self._active_service_count:
+        stays_idle = self.mode == "disarm" and not self._list_services_to_manage()
+        if self._active_service_count and not stays_idle:
             yield from self._try_lock()
 
     def _decide_active(self) -> HaCoroutine[None]:
@@ -349,7 +379,7 @@ class LocalResourceManager(HaDaemon):
         elif busy or self.mode != "maintenance":
             if not (yield from self.acquire_lock()):
                 self.enter_state(LOST)
-            elif not busy:
+            elif self.mode != "maintenance":
                 self.enter_state(ACTIVE)
 
     def _work_waiting(self) -> HaCoroutine[bool]:
@@ -363,7 +393,7 @@ class LocalResourceManager(HaDaemon):
         start_s = self.host.now_s
         has_finished = False
         try:
-            if (yield from self._read_manager_status()):
+            if self._has_current_status:
                 if self._shutdown_requested:
                     has_finished = yield from self._try_finish_shutdown()
                 elif self.pmxcfs_responded:
@@ -409,15 +439,17 @@ class LocalResourceManager(HaDaemon):
     def _work_maintenance(self) -> HaCoroutine[bool]:
         """Manage the remaining guests, and release the lock and watchdog after the last one has left."""
         start_s = self.host.now_s
-        if not (yield from self._read_manager_status()):
-            return False  # Because of a bug, pve-ha-lrm also exits here.
         has_finished = False
-        if not self._active_service_count and not (yield from self._run_workers()):
-            yield from self.close_watchdog()
-            yield from self.release_lock()
-            has_finished = self._shutdown_requested
-        if not has_finished:
-            yield from self._manage_guests()
+        try:
+            if self._has_current_status:
+                if not self._active_service_count and not (yield from self._run_workers()):
+                    yield from self.close_watchdog()
+                    yield from self.release_lock()
+                    has_finished = self._shutdown_requested
+                if not has_finished:
+                    yield from self._manage_guests()
+        except SyscallError as error:
+            self.host.log("err", f"got unexpected error - {error}")
         yield from self._write_status()
         if not has_finished:
             yield SleepUntilCall(start_s + IDLE_ROUND_S)

@@ -11,17 +11,24 @@ from collections.abc import Collection
 import msgspec
 
 from totemviz.protocols.ha import file_formats
+from totemviz.protocols.ha.affinity_rules import resolve_rules
 from totemviz.protocols.ha.cluster_fs import ClusterFs
 from totemviz.protocols.ha.crm_commands import execute_crm_command
 from totemviz.protocols.ha.node_status import NodeStatusTracker
-from totemviz.protocols.ha.placement import PlacementScheduler, drop_conflicting_rules
-from totemviz.protocols.ha.service_transitions import SERVICE_STATES, ServiceContext
+from totemviz.protocols.ha.placement import PlacementScheduler
+from totemviz.protocols.ha.service_transitions import SERVICE_STATES, STATES_DEFERRING_DISARM, ServiceContext
 from totemviz.protocols.ha.states import HaNodeState, ServiceState
 from totemviz.protocols.ha.syscalls import DaemonProcessApi, HaCoroutine, ReadFileCall, WriteFileCall
 
 _FREEZABLE_STATES = (ServiceState.STARTED, ServiceState.STOPPED, ServiceState.REQUEST_STOP)
 _FENCING_STATES = (ServiceState.FENCE, ServiceState.RECOVERY)
-_TRANSIENT_STATES = (*_FENCING_STATES, ServiceState.MIGRATE, ServiceState.RELOCATE)
+
+
+def _format_field(name: str, value: str | int | file_formats.MigrationOptions) -> str:
+    """Return a field of `ServiceStatus` as the master logs it in a state change."""
+    if isinstance(value, dict):
+        return f"migrate-options = {file_formats.format_migration_options(value)}"
+    return f"{name} = {value}"
 
 
 class HaManager:
@@ -76,8 +83,9 @@ class HaManager:
         service_ids: Collection[str] = self.services
         if self.status.disarm is not None:
             service_ids = self._services_blocking_disarm()
+            self._suspend_services(self.status.disarm)
             if not service_ids:
-                yield from self._disarm(self.status.disarm)
+                yield from self._finish_disarming(self.status.disarm)
                 return
         self.disarmed = False
         repeat = True
@@ -87,10 +95,12 @@ class HaManager:
             repeat = moved or fenced
         yield from self._write_status()
 
-    def change_service_state(self, sid: str, new_state: ServiceState, **fields: str | int) -> None:
+    def change_service_state(
+        self, sid: str, new_state: ServiceState, **fields: str | int | file_formats.MigrationOptions
+    ) -> None:
         """Move a service to a new state, log the change, and give the service a new command ID.
 
-        The target, timeout, running flag, and pending command are reset first.
+        The target, migration options, timeout, running flag, and pending command are reset first.
 
         Args:
             sid: The service ID, such as `vm:100`.
@@ -99,24 +109,30 @@ class HaManager:
         """
         service = self.services[sid]
         assert new_state in SERVICE_STATES[service.state].to, f"{sid}: {service.state} does not lead to {new_state}"
-        details = ", ".join(f"{key} = {value}" for key, value in sorted(fields.items()))
+        details = ", ".join(_format_field(key, value) for key, value in sorted(fields.items()))
         text = f"service '{sid}': state changed from '{service.state}' to '{new_state}'"
         self.host.log("info", f"{text}  ({details})" if details else text)
         self.host.report_state_change("service", sid, service.state, new_state)
         if service.cmd:
-            task, argument = service.cmd
+            task, *_ = service.cmd
             requested_state = ServiceState.REQUEST_STOP if task == "stop" else task
-            if new_state != requested_state:  # The real master logs nothing.
-                self.host.report_ignored_command(f"{task} {sid} {argument}", "state_changed")
+            if new_state != requested_state:
+                self._report_discarded_command(sid, "state_changed")
         service.state = new_state
         service.uid = self.make_uid(new_state)
         service.target = ""
+        service.migrate_options = {}
         service.timeout = None
         service.running = 0
         service.cmd = []
         for key, value in fields.items():
             setattr(service, key, value)
         self.placement.set_usage(sid, SERVICE_STATES[new_state].get_used_nodes(service))
+
+    def _report_discarded_command(self, sid: str, reason: str) -> None:
+        """Report that a service's pending command won't run. The real master logs nothing."""
+        task, argument, *_ = self.services[sid].cmd
+        self.host.report_ignored_command(f"{task} {sid} {argument}", reason)
 
     def make_uid(self, state: str) -> str:
         """Return a new unique ID for a command to an LRM. `state` is the service state, and only goes into the hash."""
@@ -156,7 +172,7 @@ class HaManager:
         inputs = (rules_content, resources_content, set(self.fs.cluster.online))
         if inputs != self._rule_inputs:
             self._rule_inputs = inputs
-            self._rules, reasons = drop_conflicting_rules(file_formats.parse_rules(rules_content))
+            self._rules, reasons = resolve_rules(file_formats.parse_rules(rules_content), self.nodes.states)
             for reason in reasons:
                 self.host.log("info", reason)
 
@@ -222,19 +238,21 @@ class HaManager:
         """Log and return the IDs of the services whose fencing, recovery, or migration delays a disarm."""
         blocking = []
         for sid, service in sorted(self.services.items()):
-            if service.state in _TRANSIENT_STATES:
+            if service.state in STATES_DEFERRING_DISARM:
                 blocking.append(sid)
                 text = f"deferring disarm - service '{sid}' is in '{service.state}' state"
                 self.host.log("warning" if service.state in _FENCING_STATES else "info", text)
         return blocking
 
-    def _disarm(self, disarm: file_formats.DisarmStatus) -> HaCoroutine[None]:
-        """Freeze or ignore all services, and finish disarming once every online LRM is in disarm mode.
+    def _suspend_services(self, disarm: file_formats.DisarmStatus) -> None:
+        """Freeze or ignore all services that don't delay the disarm (`Manager.pm: handle_disarm`).
 
-        Source: `Manager.pm: handle_disarm`.
+        They don't wait for the others, because an LRM can't restart while it has active services.
         """
         for sid, service in sorted(self.services.items()):
             old_state = service.state
+            if old_state in STATES_DEFERRING_DISARM:
+                continue
             reset_status = file_formats.ServiceStatus(
                 old_state, service.node, service.uid, maintenance_node=service.maintenance_node
             )
@@ -245,7 +263,12 @@ class HaManager:
                 self.host.report_state_change("service", sid, old_state, ServiceState.FREEZE)
                 reset_status.state = ServiceState.FREEZE
                 reset_status.uid = self.make_uid(ServiceState.FREEZE)
+            if service.cmd:
+                self._report_discarded_command(sid, "disarmed")
             self.services[sid] = reset_status
+
+    def _finish_disarming(self, disarm: file_formats.DisarmStatus) -> HaCoroutine[None]:
+        """Mark HA as disarmed once every online LRM is in disarm mode, and write `ha/manager_status`."""
         if disarm.state != "disarmed" and all(self.lrm_modes.get(node) == "disarm" for node in self.nodes.online):
             self.host.log("info", "all LRMs disarmed, HA stack is now fully disarmed")
             self.host.report_state_change("stack", "", disarm.state, "disarmed")

@@ -3,7 +3,7 @@
 from typing import Protocol
 
 from totemviz.protocols.ha.cluster_fs import ClusterFs
-from totemviz.protocols.ha.file_formats import ManagerStatus, ServiceStatus
+from totemviz.protocols.ha.file_formats import ManagerStatus, MigrationOptions, ServiceStatus
 from totemviz.protocols.ha.node_status import NodeStatusTracker
 from totemviz.protocols.ha.placement import PlacementScheduler
 from totemviz.protocols.ha.states import ServiceState
@@ -31,7 +31,7 @@ class ManagerApi(Protocol):
     placement: PlacementScheduler
     lrm_modes: dict[str, str]
 
-    def change_service_state(self, sid: str, new_state: ServiceState, **fields: str | int) -> None:
+    def change_service_state(self, sid: str, new_state: ServiceState, **fields: str | int | MigrationOptions) -> None:
         """Move a service to a new state, log the change, and give the service a new command ID.
 
         Args:

@@ -32,7 +32,7 @@ class PlacementScheduler:
 
     Args:
         nodes: The names of the online nodes.
-        rules: The node affinity rules, with at most one rule for each guest.
+        rules: The node affinity rules, as `affinity_rules.resolve_rules` returns them.
     """
 
     def __init__(self, nodes: Iterable[str], rules: Sequence[NodeAffinityRule]) -> None:
@@ -75,6 +75,16 @@ class PlacementScheduler:
             return ranked[ranked.index(service.node) + 1]
         return ranked[0] if ranked else None
 
+    def forbids_move(self, resource: HaResource, node: str) -> bool:
+        """Return whether an affinity rule keeps an administrator from moving a guest to the node named `node`.
+
+        With `failback`, only the nodes with the highest priority are accepted, because the guest would move back
+        immediately. The result is False for a node that isn't online. Source: `Helpers.pm: get_resource_motion_info`.
+        """
+        allowed, best = self._find_candidate_nodes(resource.sid)
+        accepted = best if resource.failback else allowed
+        return node in self._guests_by_node and node not in accepted
+
     def _find_candidate_nodes(self, sid: str) -> tuple[set[str], set[str]]:
         """Return (allowed online nodes, those among them with the highest priority) for service `sid`."""
         rule = self._rule_by_sid.get(sid)
@@ -84,25 +94,3 @@ class PlacementScheduler:
         priorities = {node: rule.nodes.get(node, _UNLISTED_PRIORITY) for node in allowed}
         highest = max(priorities.values(), default=0)
         return set(allowed), {node for node in allowed if priorities[node] == highest}
-
-
-def drop_conflicting_rules(rules: Sequence[NodeAffinityRule]) -> tuple[list[NodeAffinityRule], list[str]]:
-    """Drop the affinity rules that share a guest with another rule (`Rules.pm: transform`).
-
-    Returns:
-        A tuple (remaining rules, a log message for each conflict).
-    """
-    rule_names_by_sid: dict[str, list[str]] = {}
-    for rule in rules:
-        for sid in rule.resources:
-            rule_names_by_sid.setdefault(sid, []).append(rule.name)
-    conflicts = set()
-    for sid, names in rule_names_by_sid.items():
-        if len(names) > 1:
-            conflicts |= {(name, sid) for name in names}
-    reasons = [
-        f"Drop rule '{name}', because resource '{sid}' is already used in another node affinity rule."
-        for name, sid in sorted(conflicts)
-    ]
-    dropped_names = {name for name, _ in conflicts}
-    return [rule for rule in rules if rule.name not in dropped_names], reasons

@@ -7,9 +7,16 @@ service's state. The LRM (local resource manager) on the guest's node then acts 
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from totemviz.protocols.ha.file_formats import CommandResult, HaResource, ServiceStatus, get_guest_config_path
+from totemviz.protocols.ha.file_formats import (
+    CommandResult,
+    HaResource,
+    MigrationOptions,
+    ServiceStatus,
+    get_guest_config_path,
+)
 from totemviz.protocols.ha.manager_api import ManagerApi
 from totemviz.protocols.ha.placement import NodePreference
+from totemviz.protocols.ha.request_checks import check_move_target
 from totemviz.protocols.ha.states import AgentExitCode, HaNodeState, ServiceState
 from totemviz.protocols.ha.syscalls import FileOperationCall, HaCoroutine, ReadFileCall, WriteFileCall
 
@@ -17,6 +24,9 @@ REMOVABLE_LOCKS = frozenset(
     ("backup", "mounted", "migrate", "clone", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended")
 )
 """The guest configuration locks that can be removed safely after the guest's node was fenced."""
+
+STATES_DEFERRING_DISARM = (ServiceState.FENCE, ServiceState.RECOVERY, ServiceState.MIGRATE, ServiceState.RELOCATE)
+"""The states that every service must leave before HA can be disarmed (`Tools.pm: get_disarm_deferring_services`)."""
 
 
 class ServiceContext(NamedTuple):
@@ -116,11 +126,10 @@ def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
         log("info", f"fixup service '{sid}' location ({service.node} => {resource.node})")
         service.node = resource.node
     if service.cmd:
-        task, target, *_ = map(str, service.cmd)
+        task, *_ = service.cmd
         if task == "stop":
             log("info", f"ignore service '{sid}' {task} request - service already stopped")
-        elif _can_move(manager, context, target):
-            manager.change_service_state(sid, ServiceState(task), node=service.node, target=target)
+        elif _begin_requested_move(manager, context):
             return
         service.cmd = []
     if resource.state == "disabled":
@@ -131,18 +140,24 @@ def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
         manager.change_service_state(sid, ServiceState.REQUEST_START, node=service.node)
 
 
-def _can_move(manager: ManagerApi, context: ServiceContext, target: str) -> bool:
-    """Return whether `target` is online and isn't the service's current node. If not, log the reason."""
+def _begin_requested_move(manager: ManagerApi, context: ServiceContext) -> bool:
+    """Execute a service's pending migrate or relocate command, and return whether the move has begun.
+
+    Source: `Manager.pm: handle_resource_motion_command`.
+    """
     sid = context.sid
     service = context.service
-    task, *_ = service.cmd
-    if manager.nodes[target] is not HaNodeState.ONLINE:
-        manager.host.log("err", f"ignore service '{sid}' {task} request - node '{target}' not online")
+    task, target, *extra = service.cmd
+    if refusal := check_move_target(manager.status, service, str(target)):
+        manager.host.log(refusal.level, f"ignore service '{sid}' {task} request - {refusal.text}")
+        manager.host.report_ignored_command(f"{task} {sid} {target}", refusal.reason)
         return False
-    if service.node == target:
-        already = f"service already on node '{target}'"
-        manager.host.log("info", f"ignore service '{sid}' {task} request - {already}")
-        return False
+    manager.host.log("info", f"{task} service '{sid}' to node '{target}'")
+    fields: dict[str, str | MigrationOptions] = {"node": service.node, "target": str(target)}
+    match extra:
+        case [dict(options)] if options:
+            fields["migrate_options"] = options
+    manager.change_service_state(sid, ServiceState(str(task)), **fields)
     return True
 
 
@@ -169,15 +184,15 @@ def _execute_pending_command(manager: ManagerApi, context: ServiceContext) -> Ha
     """Execute the stop, migrate, or relocate command that is pending for a started service."""
     sid = context.sid
     service = context.service
-    task, value = service.cmd
+    task, argument, *_ = service.cmd
     if task == "stop":
-        stop_kind = f"graceful stop with timeout '{value}'" if value else "immediate service hard-stop"
+        timeout_s = int(str(argument))
+        stop_kind = f"graceful stop with timeout '{timeout_s}'" if timeout_s else "immediate service hard-stop"
         manager.host.log("info", f"request {stop_kind} for service '{sid}'")
-        manager.change_service_state(sid, ServiceState.REQUEST_STOP, timeout=value)
+        manager.change_service_state(sid, ServiceState.REQUEST_STOP, timeout=timeout_s)
         yield from manager.fs.request_stopped_state(sid)
-    elif _can_move(manager, context, str(value)):
-        manager.host.log("info", f"{task} service '{sid}' to node '{value}'")
-        manager.change_service_state(sid, ServiceState(str(task)), node=service.node, target=value)
+    else:
+        _begin_requested_move(manager, context)
     service.cmd = []
 
 
