@@ -441,7 +441,7 @@ class ToolAnswered(Observation, frozen=True, gc=False, tag="tool_answered"):
 
     `command` is the request, such as `pvecm expected 1`, and `answer` is the name of the result code or an error
     message. `reason` classifies a failure, and is `too_few_votes`, `too_many_votes`, `lock_timeout`, `lock_error`,
-    `write_error`, `no_config`, `no_resource`, `vmid_in_use`, or "".
+    `locked_command_timeout`, `write_error`, `no_config`, `no_resource`, `vmid_in_use`, `ha_refusal`, or "".
     """
 
     command: str

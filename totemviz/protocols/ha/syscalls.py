@@ -123,7 +123,7 @@ class FileOperationCall(NamedTuple):
 
     Attributes:
         operation: "mkdir", "rmdir", "rename", "utime" (set the mtime), "lock" (try for up to 10 seconds to acquire a
-            cluster-wide lock), or "unlock" (release that lock).
+            cluster-wide lock), or "unlock" (release that lock). A write under that lock fails after 60 seconds.
         path: The file or directory, relative to /etc/pve. For "lock" and "unlock", it is the name of the lock.
         to: The new path for "rename".
         time_s: The Unix time for "utime". On a lock, a time of 0 asks pmxcfs to remove the lock if it has expired.

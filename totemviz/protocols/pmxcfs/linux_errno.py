@@ -11,6 +11,7 @@ class Errno(DescribedIntEnum):
 
     EPERM = 1, "Operation not permitted"
     ENOENT = 2, "No such file or directory"
+    EINTR = 4, "Interrupted system call"
     EIO = 5, "Input/output error"
     EACCES = 13, "Permission denied"
     EBUSY = 16, "Device or resource busy"

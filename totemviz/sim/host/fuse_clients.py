@@ -46,6 +46,14 @@ class _OpenWrite(msgspec.Struct):
     failed_call: pve_commands.SystemCall | None = None
     failure_event: EventId = ev.NO_CAUSE
 
+    def record_result(self, result: int, event: EventId) -> None:
+        """Store the result of `call`, which has ended with the event `event`, unless the call only cleans up."""
+        is_cleanup = self.failed_call is not None and self.failed_call != self.call
+        if not is_cleanup:
+            self.result = result
+            self.failed_call = self.call if result < 0 else None
+            self.failure_event = event
+
 
 class _Client(msgspec.Struct, eq=False):
     """The state of a running program. Most attributes are the arguments of `FuseClients.run`.
@@ -70,13 +78,8 @@ class _Client(msgspec.Struct, eq=False):
     def set_result(self, result: int, event: EventId) -> None:
         """Store the result of the pending system call, which has ended with the event `event`."""
         self.result = result
-        write = self.write
-        assert write is not None
-        is_cleanup = write.failed_call is not None and write.failed_call != write.call
-        if not is_cleanup:
-            write.result = result
-            write.failed_call = write.call if result < 0 else None
-            write.failure_event = event
+        assert self.write is not None
+        self.write.record_result(result, event)
 
 
 class FuseClients:
@@ -221,6 +224,8 @@ class FuseClients:
                 case pve_commands.NextWrite():
                     cause = self._end_write(client, cause)
                     client.content = step.content
+                case pve_commands.WriteInterrupted() if client.write is not None:
+                    client.write.record_result(-Errno.EINTR, cause)
                 case pve_commands.ErrorMessage() if not client.by_daemon:
                     cause = self._end_write(client, cause)
                     host.record(client.started_by, ev.ToolAnswered(*step))

@@ -18,7 +18,7 @@ from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.sim.host.guests import GuestManager
-from totemviz.sim.host.ha_process import HaTask
+from totemviz.sim.host.ha_process import HaTask, HeldLock
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS, ThreadTask
 
@@ -71,10 +71,7 @@ class HaFileAccess:
             case syscalls.ReadFileCall():
                 return self._when_responsive(task, partial(self._read_file, call.path))
             case syscalls.WriteFileCall():
-                process = self._processes.make_client_process(task.process.pid)
-                program = pve_commands.file_set_contents(process, call.path, call.content)
-                format_error = partial(pve_commands.format_write_error, process.pid, call.path)
-                return self._run_program(task, call.path, program, format_error, call.content)
+                return self._write_file(task, call)
             case syscalls.FileOperationCall():
                 return self._run_file_operation(task, call)
             case _:  # The only other call asks for the cluster status.
@@ -121,17 +118,40 @@ class HaFileAccess:
             return syscalls.SyscallError(PMXCFS_DOWN_ERROR)
         return self._processes.read_file(path)
 
+    def _write_file(self, task: HaTask, call: syscalls.WriteFileCall) -> object:
+        """Replace a file. Under a cluster-wide lock, the write is aborted if the lock has been held for too long."""
+        process = self._processes.make_client_process(task.process.pid)
+        program = pve_commands.file_set_contents(process, call.path, call.content)
+        lock = task.process.cluster_lock
+        if lock is not None:
+            program = pve_commands.abort_at(process, lock.deadline_ns, program)
+
+        def format_error(result: int) -> str:
+            if lock is not None and result == -Errno.EINTR:
+                return pve_commands.format_lock_error(lock.name, result)
+            return pve_commands.format_write_error(process.pid, call.path, result)
+
+        return self._run_program(task, call.path, program, format_error, call.content)
+
+    def _acquire_cluster_lock(self, task: HaTask, name: str) -> pve_commands.ClientProgram:
+        result = yield from pve_commands.acquire_lock(self._processes.read_file, name)
+        if result >= 0:
+            deadline_ns = self._processes.now_ns + pve_commands.LOCKED_COMMAND_TIMEOUT_NS
+            task.process.cluster_lock = HeldLock(name, deadline_ns)
+        return result
+
     def _run_file_operation(self, task: HaTask, call: syscalls.FileOperationCall) -> Any:
         read_file = self._processes.read_file
         path = call.path
         lock_path = f"{LOCK_DIRECTORY}/{path}"  # For `lock` and `unlock`, `path` is the name of the lock.
         match call.operation:
             case "lock":
-                program = pve_commands.acquire_lock(read_file, path)
+                program = self._acquire_cluster_lock(task, path)
                 return self._run_program(task, lock_path, program, partial(pve_commands.format_lock_error, path))
             case "rename":
                 return self._run_program(task, path, self._rename_guest_config(task, path, call.to))
             case "unlock":
+                task.process.cluster_lock = None
                 system_call = pve_commands.SystemCall("delete", lock_path)
             case "utime":
                 if self._is_futile(call):

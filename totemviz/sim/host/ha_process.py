@@ -4,7 +4,7 @@ The HA daemons are the cluster resource manager (CRM), the local resource manage
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from totemviz.events.events import EventId, GuestNotFound, HaCommandIgnored
 from totemviz.protocols.ha import syscalls
@@ -21,6 +21,13 @@ type ExitCallback = Callable[[EventId], None]
 
 type StateChangeCallback = Callable[["HaProcess", str, str, str, str], None]
 """Called with a process, and the arguments of its `report_state_change` call."""
+
+
+class HeldLock(NamedTuple):
+    """The `name` of a cluster-wide lock, and the virtual time `deadline_ns` at which the work under it is aborted."""
+
+    name: str
+    deadline_ns: int
 
 
 class HaProcess:
@@ -42,6 +49,7 @@ class HaProcess:
         in_call: Whether the process is waiting for an operation on /etc/pve.
         is_watched: Whether the process has an open connection to watchdog-mux.
         holds_lock: Whether the process is an LRM that holds its HA lock.
+        cluster_lock: The cluster-wide lock that the process holds while it changes an HA file, or None.
         warning_events: For watchdog-mux, the ID of the latest warning about each client, by PID.
         name: The name of the node that the process runs on.
         manager: The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers.
@@ -72,6 +80,7 @@ class HaProcess:
         self.in_call = False
         self.is_watched = False
         self.holds_lock = False
+        self.cluster_lock: HeldLock | None = None
         self.fed_at_ns = 0
         self.fed_at_s = 0
         self.first_round_s = 0

@@ -12,10 +12,10 @@ broadcasts.
 """
 
 from collections.abc import Callable, Generator
+from functools import partial
 from typing import NamedTuple
 
 from totemviz.protocols.ha.cluster_fs import LOCK_DIRECTORY
-from totemviz.protocols.ha.file_formats import parse_resources
 from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.protocols.pmxcfs.vmlist import DIRECTORY_BY_GUEST_TYPE
 from totemviz.units import MS, SECOND
@@ -25,6 +25,8 @@ MAX_FUSE_WRITE_BYTES = 128 * 1024
 
 DEFAULT_GUEST_CONFIG = b"cores: 2\nmemory: 2048\n"
 LOCK_TIMEOUT_S = 10
+LOCKED_COMMAND_TIMEOUT_NS = 60 * SECOND
+"""How long a command can hold a cluster-wide lock. This leaves it a minute to clean up before the lock expires."""
 _LOCK_SLEEP_DIVISOR = 10
 """Between attempts, `$cfs_lock` sleeps for the remaining time divided by this number."""
 _OPEN_TRIES = 3
@@ -80,6 +82,14 @@ class NextWrite(NamedTuple):
     content: bytes
 
 
+class WriteInterrupted(NamedTuple):
+    """A step in which a command gives up its current write, although no system call has failed."""
+
+
+class _AlarmError(Exception):
+    """Raised inside a command whose time has run out, as the handler for SIGALRM does in `$cfs_lock`."""
+
+
 class ErrorMessage(NamedTuple):
     """A step in which the tool `command` prints `text`, because it fails. For `reason`, see `ToolAnswered`."""
 
@@ -88,7 +98,8 @@ class ErrorMessage(NamedTuple):
     reason: str
 
 
-type ClientProgram = Generator[SystemCall | SleepStep | ClusterLogWrite | NextWrite | ErrorMessage, int, int]
+type ClientStep = SystemCall | SleepStep | ClusterLogWrite | NextWrite | WriteInterrupted | ErrorMessage
+type ClientProgram = Generator[ClientStep, int, int]
 type ReadFile = Callable[[str], bytes | None]
 """Function that returns a file's content in /etc/pve: None if it is missing, empty for a directory."""
 
@@ -122,6 +133,7 @@ class ClientProcess(NamedTuple):
         uptime_ns: The virtual time at which the process started.
         pid: The process ID.
         node_name: The name of the node that the process runs on.
+        read_clock_ns: Returns the current virtual time.
     """
 
     read_file: ReadFile
@@ -129,6 +141,7 @@ class ClientProcess(NamedTuple):
     node_name: str
     start_s: int
     uptime_ns: int
+    read_clock_ns: Callable[[], int]
 
     def make_upid(self, kind: str, vmid: int) -> str:
         """Return the UPID (unique task ID) for a task that this process runs on the guest `vmid`.
@@ -200,14 +213,19 @@ def file_set_contents(process: ClientProcess, path: str, content: bytes) -> Clie
 
 def save_file(path: str, temporary: str, content: bytes) -> ClientProgram:
     """Do the work of `file_set_contents`, using the temporary file `temporary`."""
-    for _ in range(_OPEN_TRIES):
-        result = yield SystemCall("create", temporary)
-        if result != -Errno.EEXIST:
-            break
-        yield SystemCall("delete", temporary)  # An earlier process with the same PID left this file behind.
-    if result < 0:
-        return result
-    result = yield from _write(temporary, content)
+    try:
+        for _ in range(_OPEN_TRIES):
+            result = yield SystemCall("create", temporary)
+            if result != -Errno.EEXIST:
+                break
+            yield SystemCall("delete", temporary)  # An earlier process with the same PID left this file behind.
+        if result < 0:
+            return result
+        result = yield from _write(temporary, content)
+    except _AlarmError:
+        yield WriteInterrupted()
+        yield SystemCall("delete", temporary)
+        raise
     if result >= 0:
         result = yield SystemCall("rename", temporary, to=path)
     if result < 0:
@@ -246,45 +264,49 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
         slept_ns += sleep_ns
 
 
-def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram, tool: str) -> ClientProgram:
+def run_with_lock(process: ClientProcess, name: str, protected: ClientProgram, tool: str) -> ClientProgram:
     """Run the command `protected` while holding the cluster-wide lock `name` (`PVE/Cluster.pm: $cfs_lock`).
 
-    `read_file` is used to check whether the lock exists. `tool` is the command that reports a lock error to the user.
+    `tool` is the command that reports a lock error to the user.
 
     Returns:
-        The result of `protected`, or a negative errno if the lock couldn't be acquired.
+        The result of `protected`, `-EINTR` if it was aborted after `LOCKED_COMMAND_TIMEOUT_NS`, or another negative
+        errno if the lock couldn't be acquired.
     """
-    result = yield from acquire_lock(read_file, name)
-    if result >= 0:
-        result = yield from protected
-        yield LockCall("delete", f"{LOCK_DIRECTORY}/{name}")
-    else:
+    result = yield from acquire_lock(process.read_file, name)
+    if result < 0:
         reason = "lock_timeout" if result == -Errno.ETIMEDOUT else "lock_error"
         yield ErrorMessage(tool, format_lock_error(name, result), reason)
+        return result
+    result = yield from abort_at(process, process.read_clock_ns() + LOCKED_COMMAND_TIMEOUT_NS, protected)
+    yield LockCall("delete", f"{LOCK_DIRECTORY}/{name}")
+    if result == -Errno.EINTR:
+        yield ErrorMessage(tool, format_lock_error(name, result), "locked_command_timeout")
     return result
 
 
-def edit_ha_file(
-    process: ClientProcess, path: str, transform: Callable[[bytes], bytes], required_sid: str = ""
-) -> ClientProgram:
-    """Apply `transform` to an HA configuration file under the HA domain lock, as `ha-manager` does.
+def abort_at(process: ClientProcess, deadline_ns: int, program: ClientProgram) -> ClientProgram:
+    """Run `program` and return its result, or abort it at the virtual time `deadline_ns` and return `-EINTR`.
 
-    `transform` receives the old content of `path`, which is empty if the file is missing, and returns the new content.
-    The generator yields each system call, and returns a negative errno on failure. It fails if `required_sid` names an
-    HA resource that isn't in the file (`PVE/HA/Config.pm: update_resources_config`).
+    The alarm cuts a sleep short. A system call that waits for pmxcfs isn't interrupted, so the program is aborted only
+    when that call returns.
     """
-
-    def edit() -> ClientProgram:
-        content = process.read_file(path) or b""
-        if required_sid and required_sid not in parse_resources(content):
-            yield ErrorMessage("ha-manager", f"no such resource '{required_sid}'", "no_resource")
-            return -Errno.ENOENT
-        result = yield from file_set_contents(process, path, transform(content))
-        if result < 0:
-            yield ErrorMessage("ha-manager", strerror(result), "write_error")
-        return result
-
-    return (yield from run_with_lock(process.read_file, "domain-ha", edit(), "ha-manager"))
+    resume: Callable[[], ClientStep] = program.__next__
+    has_alarm_fired = False
+    try:
+        while True:
+            left_ns = deadline_ns - process.read_clock_ns()
+            if left_ns <= 0 and not has_alarm_fired:
+                has_alarm_fired = True
+                resume = partial(program.throw, _AlarmError())
+            step = resume()
+            if isinstance(step, SleepStep) and not has_alarm_fired:
+                step = SleepStep(min(step.delay_ns, left_ns))
+            resume = partial(program.send, (yield step))
+    except StopIteration as end:
+        return int(end.value)
+    except _AlarmError:
+        return -Errno.EINTR
 
 
 def create_guest(
@@ -317,7 +339,7 @@ def create_guest(
     create_disks = _wait(duration_ns)
     lock = f"storage-{storage}"
     if storage:
-        create_disks = run_with_lock(process.read_file, lock, create_disks, f"{guest.tool} create")
+        create_disks = run_with_lock(process, lock, create_disks, f"{guest.tool} create")
     result = yield from create_disks
     error_text = format_lock_error(lock, result)
     if result >= 0:
@@ -421,11 +443,13 @@ def format_write_error(pid: int, path: str, result: int) -> str:
 
 
 def format_lock_error(lock: str, result: int) -> str:
-    """Return the Proxmox VE error message for a cluster-wide lock that couldn't be acquired.
+    """Return the Proxmox VE error message for a cluster-wide lock that couldn't be acquired, or was held for too long.
 
-    `lock` is the name of the lock, and `result` is the negative errno. Any error other than a timeout is reported as
-    "no quorum!".
+    `lock` is the name of the lock, and `result` is the negative errno from `run_with_lock`. Any error other than a
+    timeout is reported as "no quorum!".
     """
+    if result == -Errno.EINTR:
+        return f"'{lock}'-locked command timed out - aborting"
     reason = "got lock request timeout" if result == -Errno.ETIMEDOUT else "no quorum!"
     return f"cfs-lock '{lock}' error: {reason}"
 

@@ -48,7 +48,8 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     """Create the guest `vmid` on `node`, with `qm create` if `kind` is `qemu`, or `pct create` if it is `lxc`.
 
     `config` is the text of the guest's configuration file. Creating its disks lasts for `duration`, and holds a
-    cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use.
+    cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use, or after it has
+    held that lock for 60 s.
     """
 
     kind: Literal["qemu", "lxc"] = "qemu"
