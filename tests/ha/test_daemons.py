@@ -8,7 +8,7 @@ from itertools import count
 import pytest
 
 from tests.ha.harness import CALL_HANDLERS, HaHarness, HarnessProcess
-from totemviz.protocols.ha import syscalls
+from totemviz.protocols.ha import file_formats, syscalls
 from totemviz.protocols.ha.crm import ClusterResourceManager
 from totemviz.protocols.ha.lrm import LocalResourceManager
 from totemviz.protocols.ha.watchdog_mux import DEVICE_TIMEOUT_S, WatchdogMux
@@ -139,3 +139,27 @@ def test_killing_lrm_fences_its_node(cluster):
     cluster.notify_mux("node3", syscalls.WatchdogClientEvent(lrm.pid, "hangup"))
     cluster.run_until(90)
     assert cluster.reset_s == {"node3": 60 + 1 + DEVICE_TIMEOUT_S}
+
+
+class SlowGuestHarness(ConcurrentHarness):
+    """A harness with one worker for each LRM, in which a worker lasts for most of a round."""
+
+    def __init__(self, directory):
+        super().__init__(directory)
+        self.files[file_formats.DATACENTER_PATH] = b"max_workers: 1\n"
+
+    def spawn(self, node, kind, program):
+        def delayed(host):
+            yield syscalls.SleepCall(7)
+            return (yield from program(host))
+
+        is_worker = self.nodes[node.name].lrm.pid > 1 and kind == "lrm"
+        return super().spawn(node, kind, delayed if is_worker else program)
+
+
+def test_waiting_command_keeps_its_place_in_the_queue(tmp_path):
+    services = {f"vm:{vmid}": {"node": "node1", "state": "started"} for vmid in range(100, 108)}
+    (tmp_path / "service_config").write_text(json.dumps(services))
+    world = SlowGuestHarness(tmp_path)
+    world.run_until(120)
+    assert world.nodes["node1"].running == dict.fromkeys(services, True)

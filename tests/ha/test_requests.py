@@ -1,4 +1,4 @@
-"""Tests for the formats of queued commands, the LRM's queue, and the checks of `ha-manager`."""
+"""Tests for the formats of queued commands, and for the checks of `ha-manager`."""
 
 import json
 
@@ -6,8 +6,7 @@ import msgspec
 import pytest
 
 from tests.ha.harness import HaHarness
-from tests.ha.test_daemons import ConcurrentHarness
-from totemviz.protocols.ha import file_formats, syscalls
+from totemviz.protocols.ha import file_formats
 from totemviz.sim.host import ha_manager_commands, pve_commands
 
 NOW_S = 1_000
@@ -47,30 +46,6 @@ def test_invalid_json_command_is_logged_and_skipped(tmp_path, command):
 def test_pending_move_is_read_from_old_and_new_status_files(tmp_path, options):
     service, _ = run_master(tmp_path, pending=["migrate", "node2", *options])
     assert (service["state"], service["target"]) == ("migrate", "node2")
-
-
-class SlowGuestHarness(ConcurrentHarness):
-    """A harness with one worker for each LRM, in which a worker lasts for most of a round."""
-
-    def __init__(self, directory):
-        super().__init__(directory)
-        self.files[file_formats.DATACENTER_PATH] = b"max_workers: 1\n"
-
-    def spawn(self, node, kind, program):
-        def delayed(host):
-            yield syscalls.SleepCall(7)
-            return (yield from program(host))
-
-        is_worker = self.nodes[node.name].lrm.pid > 1 and kind == "lrm"
-        return super().spawn(node, kind, delayed if is_worker else program)
-
-
-def test_waiting_command_keeps_its_place_in_the_queue(tmp_path):
-    services = {f"vm:{vmid}": {"node": "node1", "state": "started"} for vmid in range(100, 108)}
-    (tmp_path / "service_config").write_text(json.dumps(services))
-    world = SlowGuestHarness(tmp_path)
-    world.run_until(120)
-    assert world.nodes["node1"].running == dict.fromkeys(services, True)
 
 
 @pytest.mark.parametrize(
