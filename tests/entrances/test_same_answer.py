@@ -48,6 +48,7 @@ RECORDINGS = [
     *([directory] for directory in EXAMPLES),
     *(logs for directory in EXAMPLES if (logs := sorted(directory.glob("*.log")))),
     *([directory] for directory in sorted(TESTS.glob("recording/data/*-logs"))),
+    *([path] for path in sorted(TESTS.glob("explain/known_messages/*"))),
 ]
 
 CI_RECORDINGS = [
@@ -56,6 +57,7 @@ CI_RECORDINGS = [
     *([find_recording(name).directory] for name in ("one-write", "power-loss")),
     sorted(LOGS.glob("*.log")),
     [TESTS / "recording/data/two-links-logs"],
+    *([TESTS / "explain/known_messages" / name] for name in ("write-in-flight", "changed-address.log", "pveperf.txt")),
 ]
 CI_CONFS = [*sorted(DATA.glob("*.conf"))[::3], *POSTS_WITH_CONF, *sorted(TESTS.glob("lint/cases/*/*.conf"))[::8]]
 

@@ -64,6 +64,7 @@ SMALL_STEPS = {
     "rm /var/tmp/disk-test": "delete",
     "systemctl restart pve-cluster": "fenced",
     "systemctl stop corosync": "fenced",
+    "umount -l /etc/pve": "while pmxcfs is running",
 }
 """The steps that are easy to undo, each with the words that must state its risk in the same text."""
 

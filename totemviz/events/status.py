@@ -93,6 +93,7 @@ class State(StrEnum):
     COROSYNC_DOWN = auto()
     PMXCFS_DOWN = auto()
     SILENT = auto()
+    COROSYNC_LOST = auto()
     PMXCFS_SYNCING = auto()
     PMXCFS_DISCONNECTED = auto()
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, dropwhile, islice, pairwise, takewhile
 from operator import attrgetter
 
+from totemviz.events.logcatalog.matcher import PMXCFS
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.formatting import format_duration, join_with_and
 from totemviz.grouping import group_by, split_series
@@ -268,6 +269,26 @@ def _conclude_link_failure(line: LogLine, logs: Logs) -> str:
     return ""
 
 
+def find_lost_link(rejection: LogLine, logs: Logs) -> LogLine | None:
+    """Return the first line that shows a link failing while corosync kept the old address of that link, or None."""
+    for later in _iter_later_lines(rejection, logs, _MAX_INCIDENT_NS):
+        if later.event in _START_EVENTS and later.program != PMXCFS:
+            break
+        is_same_link = later.event is LogEvent.LINK_DOWN and later.values["link"] == rejection.values["link"]
+        if is_same_link or later.event is LogEvent.NO_LINKS:
+            return later
+    return None
+
+
+def _conclude_kept_address(line: LogLine, logs: Logs) -> str:
+    """Return text that connects a rejected address to the link that then failed, or "" if none did."""
+    assert line.message is not None
+    loss = find_lost_link(line, logs)
+    if loss is None:
+        return ""
+    return f"{line.message.meaning} That probably explains why the link to node {loss.values['peer']} was then down."
+
+
 def _conclude_connection_failures(line: LogLine, logs: Logs) -> str:
     """Return text that says how long pmxcfs failed to connect to corosync, or "" if a normal boot can take as long."""
     own_lines = logs.by_host.get(line.host, [])
@@ -287,6 +308,7 @@ _CONCLUSIONS: dict[LogEvent | None, Callable[[LogLine, Logs], str]] = {
     LogEvent.DAEMON_BLOCKED: _conclude_hung_task,
     LogEvent.RETRANSMIT: _conclude_retransmissions,
     LogEvent.TOKEN_LOST: _conclude_token_timeout,
+    LogEvent.ADDRESS_KEPT: _conclude_kept_address,
     LogEvent.LINK_DOWN: _conclude_link_failure,
     LogEvent.COROSYNC_UNAVAILABLE: _conclude_connection_failures,
 }

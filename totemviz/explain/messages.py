@@ -17,6 +17,7 @@ from totemviz.grouping import group_by
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.log_line import LogLine
 from totemviz.report.document import ReportItem, ReportSection, make_bullet_section
+from totemviz.report.pve_manual import cite_manual
 from totemviz.sentinels import NO_TIME
 
 HINTS_TITLE = "What to check next"
@@ -31,6 +32,7 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
     LogEvent.GUEST_RECOVERED: State.GUEST_REASSIGNED,
     LogEvent.TOKEN_LOST: State.TOKEN_TIMEOUT,
     LogEvent.PAUSE_ENDED: State.COROSYNC_PAUSED,
+    LogEvent.COROSYNC_LOST: State.COROSYNC_LOST,
     LogEvent.TOKEN_LATE: State.TOKEN_LATE,
     LogEvent.FORMING_FAILED: State.FORMING,
     LogEvent.SYNC_AWAITED: State.SERVICES_SYNCING,
@@ -43,6 +45,13 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
 
 _DEFAULT_STATE = State.TOKEN_RESENT
 """The state that is used to rank all other messages. It ranks just below the warnings."""
+
+
+class MessageKey(NamedTuple):
+    """What the lines of one group share. `text` is "" unless the message's `text_matters`."""
+
+    message: Message
+    text: str
 
 
 class _Example(NamedTuple):
@@ -71,10 +80,16 @@ def _shorten(text: str) -> str:
     return text if len(text) <= _MAX_QUOTE_LENGTH else f"{text[:_MAX_QUOTE_LENGTH]}…"
 
 
-def group_by_message(lines: Iterable[LogLine]) -> dict[Message, list[LogLine]]:
+def group_by_message(lines: Iterable[LogLine]) -> dict[MessageKey, list[LogLine]]:
     """Return the lines of each known message, starting with the earliest."""
-    groups = group_by(lines, lambda line: line.message)
-    return {message: sorted(group, key=lambda line: line.time_ns) for message, group in groups.items() if message}
+    groups = group_by(lines, _get_message_key)
+    return {key: sorted(group, key=lambda line: line.time_ns) for key, group in groups.items() if key}
+
+
+def _get_message_key(line: LogLine) -> MessageKey | None:
+    if line.message is None:
+        return None
+    return MessageKey(line.message, line.text if line.message.text_matters else "")
 
 
 def select_opening(groups: Sequence[list[LogLine]]) -> list[list[LogLine]]:
@@ -119,7 +134,8 @@ def _write_hint(line: LogLine) -> str:
     """Return what to check after a known line, or "" if neither its message nor its state has a hint."""
     assert line.message is not None
     hint = line.message.hint or get_row(_list_states(line)[0]).hint
-    return fill(hint, {"who": line.values.get("host", line.host)})
+    hint = fill(hint, {"who": line.values.get("host", line.host)})
+    return f"{hint} {cite_manual(line.message.manual_section)}" if line.message.manual_section else hint
 
 
 def describe_message(lines: Sequence[LogLine], logs: Logs) -> str:

@@ -13,13 +13,14 @@ import msgspec
 from msgspec.structs import replace
 
 from totemviz.events.events import UNNAMED_NODE
-from totemviz.events.logcatalog.rows import LogEvent, Message
+from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.status import State
 from totemviz.explain.clock import format_day, format_time, to_datetime
-from totemviz.explain.conclusions import describe_pools, describe_same_members, explain_line
+from totemviz.explain.conclusions import describe_pools, describe_same_members, explain_line, find_lost_link
 from totemviz.explain.incidents import RecordedIncidents, get_worst_state, is_minor
 from totemviz.explain.messages import (
     HINTS_TITLE,
+    MessageKey,
     build_errors_section,
     build_hints_section,
     build_meanings_section,
@@ -95,7 +96,8 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     else:
         # The summary already names earlier problems.
         late_reports = [lines for lines in storage if lines[0].is_serious and lines[0].time_ns >= focus_ns]
-        reasons = [lines for lines in notable if _is_serious_without_step(lines[0]) and _is_excerpt(inputs)]
+        reasons = [lines for lines in notable if _explains_lost_link(lines[0], inputs, incidents)]
+        reasons += [lines for lines in notable if _is_serious_without_step(lines[0]) and _is_excerpt(inputs)]
         quoted = late_reports or reasons[:1]
         sentences = [incidents.write_opening(worst), _conclude(inputs, incidents)]
         hints = replace(hints, items=(*build_hints_section(quoted).items, *hints.items))
@@ -121,7 +123,13 @@ def _has_line_near(lines: list[LogLine], time_ns: int) -> bool:
 
 def _is_serious_without_step(line: LogLine) -> bool:
     """Return whether a line might explain a failure but doesn't appear in any step."""
-    return line.is_serious and not line.statuses and not line.event
+    return line.is_serious and not line.statuses and line.event in (None, LogEvent.ADDRESS_KEPT)
+
+
+def _explains_lost_link(line: LogLine, inputs: Inputs, incidents: RecordedIncidents) -> bool:
+    """Return whether a line is about a rejected address, and a link then failed during the worst incident."""
+    loss = find_lost_link(line, inputs.logs) if line.event is LogEvent.ADDRESS_KEPT else None
+    return loss is not None and incidents.covers(incidents.ranked[0], loss.time_ns)
 
 
 def _conclude(inputs: Inputs, incidents: RecordedIncidents) -> str:
@@ -144,10 +152,10 @@ def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list
     wanted_lines = (line for line in inputs.logs.iter_lines() if not line.is_routine or line.event in wanted_events)
     groups = group_by_message(wanted_lines)
     unexplained = []
-    for message, lines in groups.items():
-        has_step = any(_is_alike(message, other) for other in explained)
+    for key, lines in groups.items():
+        has_step = any(_is_alike(key, other) for other in explained)
         is_covered = has_step and all(incidents.covers(worst, line.time_ns) for line in lines)
-        if not is_covered or message.event is LogEvent.DAEMON_BLOCKED:  # This message says more than its step.
+        if not is_covered or key.message.event is LogEvent.DAEMON_BLOCKED:  # This message says more than its step.
             unexplained.append(lines)
     return unexplained
 
@@ -156,11 +164,11 @@ def _is_excerpt(inputs: Inputs) -> bool:
     return all(line.number <= _MAX_EXCERPT_LINES for line in inputs.logs.iter_lines())
 
 
-def _is_alike(message: Message, other: Message) -> bool:
+def _is_alike(key: MessageKey, other: MessageKey) -> bool:
     """Return whether two messages state the same thing, as corosync and pmxcfs both do for a loss of quorum."""
-    if not other.event and not other.statuses:
+    if key.text != other.text or not (other.message.event or other.message.statuses):
         return False
-    return message.event == other.event and message.statuses == other.statuses
+    return key.message.event == other.message.event and key.message.statuses == other.message.statuses
 
 
 def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:

@@ -49,6 +49,7 @@ _LOG_LINE = re.compile(
 _DATED_LOG_LINE = re.compile(rf"\d\d:\d\d:\d\d[^[\n]{{,100}}(?:{_PROGRAM_NAME})")
 _FIRST_LINES_LENGTH = 120
 _COMPLETE_LOG_LINE = re.compile(rf'{_DATED_LOG_LINE.pattern}|{_MESSAGE_FIELD}|"message"')
+_PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*([0-9]{1,9}(?:\.[0-9]{1,9})?)")
 
 
 class FileType(Enum):
@@ -150,3 +151,8 @@ def is_mostly_prose(start: bytes) -> bool:
     lines = [line for line in text.split("\n") if line.strip()]
     log_line_count = sum(_LOG_LINE.search(line) is not None for line in lines)
     return log_line_count < len(lines) / 2 and not _COMPLETE_LOG_LINE.search(text)
+
+
+def list_fsync_rates(start: bytes) -> list[str]:
+    """Return the FSYNCS/SECOND figure of each output of `pveperf` in a text that begins with `start`."""
+    return _PVEPERF_RATE.findall(decode_text(start))

@@ -11,7 +11,7 @@ import msgspec
 from totemviz.errors import UserError
 from totemviz.events.timeline import Timeline
 from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_progress
-from totemviz.filetypes.detection import FileType
+from totemviz.filetypes.detection import FileType, list_fsync_rates
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump, parse
 from totemviz.protocols.corosync.conf_parser import ConfWarning
@@ -159,6 +159,14 @@ class Inputs:
         for warning in self.warnings:
             if warning.is_damage:
                 raise LogError(str(warning))
+        for source in self.sources[FileType.LOG]:
+            if rates := list_fsync_rates(source.first_block):
+                rate = rates[0] if len(rates) == 1 else "RATE"
+                raise LogError(
+                    f"{source.name}: This is the output of pveperf, not a log. To simulate a disk with its "
+                    f"FSYNCS/SECOND figure, run `totemviz run --disk {rate}`. To judge the figure and add the "
+                    'write speed, see "Choose a system disk" in the totemviz manual.'
+                )
         raise LogError(
             f"{self.warnings[0]} To collect the logs, run this on each node: {JOURNALCTL_COMMAND} > NODE.log"
         )

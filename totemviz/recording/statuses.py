@@ -169,6 +169,8 @@ class StatusWriter:
         board = self._board
         if status.state in (State.SILENT, State.UNKNOWN) and board.source is Source.CAPTURE:
             return self._apply_missing_data(node, status)
+        if status.state is State.COROSYNC_LOST and self._is_corosync_stopped(node):
+            return board.cause  # The stop of corosync says more.
         if status.state is State.KNET_DOWN:
             self._unreachable[node].update(status.peers)
             return self._report_links(node)

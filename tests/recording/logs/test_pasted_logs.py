@@ -267,6 +267,31 @@ def test_ambiguous_start_of_a_line_states_nothing(program, start):
     assert match is None or match.lacks_values
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "pve-ha-crm[9]: crm command 'migrate vm:100 pve2' error - service 'vm:100' is locked on node 'pve2'",
+        "pve-ha-crm[9]: recover service 'vm:100' later, because its storage is offline",
+        "pmxcfs[9]: [main] crit: received log with an unknown version 3",
+        "corosync[9]: [TOTEM ] Message received from 192.0.2.1 has no signature...  Ignoring.",
+        "corosync[9]: [KNET  ] link: host: 2 link: 0 priority set to: 1",
+    ],
+)
+def test_unknown_line_that_begins_like_a_known_one_is_whole(text):
+    inputs = open_logs(make_log({0: text, 10: EXPIRY}))
+    first_line, _ = inputs.logs.iter_lines()
+    assert (first_line.message, inputs.warnings) == (None, [])
+
+
+@pytest.mark.parametrize(
+    ("ending", "damage"), [("about to exp", [(1, 1)]), ("about...", [(1, 1)]), ("about >", [(1, 1)]), ("about to", [])]
+)
+def test_start_of_a_message_counts_as_cut_only_if_the_line_shows_it(ending, damage):
+    report = explain(make_log({0: f"watchdog-mux[7]: client (PID 9) watchdog is {ending}", 10: CRON}))
+    assert "watchdog_overdue" in report["outcome"]["states_s"]
+    assert list_damage(report) == damage
+
+
 def test_line_that_ends_with_an_angle_bracket_is_whole():
     texts = ("kernel: <TASK>", "pvedaemon[5]: logout <root@pam>", "kernel: a =>", EXPIRY)
     assert not explain(make_log(dict(enumerate(texts))))["warnings"]

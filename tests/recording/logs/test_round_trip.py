@@ -37,7 +37,7 @@ ALSO_TRUE_IF = {
 }
 """The simulated states that a log can't distinguish from the state that it shows."""
 
-NOT_SIMULATED = {State.HOST_PROBLEM, State.CAUGHT_UP}
+NOT_SIMULATED = {State.HOST_PROBLEM, State.CAUGHT_UP, State.COROSYNC_LOST}
 LAST_UNTIL_EVIDENCE = {State.RESTARTED, State.GUEST_STRANDED}
 """These states say only that the simulated state occurs before they end."""
 

@@ -9,8 +9,8 @@ from collections.abc import Hashable, Iterable, Mapping
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from totemviz.events.logcatalog.pattern_start import StartMatch, match_start
-from totemviz.events.logcatalog.rows import ANY_PROGRAM, FIELD_PATTERNS, PLACEHOLDER, Message, load_messages
+from totemviz.events.logcatalog.pattern_start import Ending, StartMatch, match_start
+from totemviz.events.logcatalog.rows import ANY_PROGRAM, FIELD_PATTERNS, PLACEHOLDER, LogEvent, Message, load_messages
 from totemviz.protocols.totem.effects import Log
 
 COROSYNC = "corosync"
@@ -36,12 +36,14 @@ class LineMatch(NamedTuple):
         values: The text that matched each named placeholder.
         literal_length: The number of characters that matched literal text. The more, the more certain the match is.
         lacks_values: Whether the line was cut off before the values that the row's event or statuses need.
+        ends_inside_word: Whether the line breaks off inside a word of the row's wording, which shows that it was cut.
     """
 
     message: Message
     values: Mapping[str, str]
     literal_length: int
     lacks_values: bool = False
+    ends_inside_word: bool = False
 
 
 class _Pattern(NamedTuple):
@@ -118,8 +120,13 @@ def begins_with_finding(program: str, text: str) -> bool:
     return any(
         pattern.longest_literal in text and compile_pattern(pattern.text).match(text)
         for pattern in _list_candidates(program, text[:1])
-        if pattern.literal_length >= _MIN_DISTINCTIVE_LENGTH and (pattern.message.event or pattern.message.statuses)
+        if pattern.literal_length >= _MIN_DISTINCTIVE_LENGTH and _has_finding(pattern.message)
     )
+
+
+def _has_finding(message: Message) -> bool:
+    """Return whether a message states more than that pmxcfs is working."""
+    return bool(message.statuses) or message.event not in (None, LogEvent.PMXCFS_PROGRESSED)
 
 
 def match_bare_message(text: str) -> LineMatch | None:
@@ -143,19 +150,26 @@ def match_cut_line(program: str | None, start: str, *, is_known_cut: bool) -> Li
     if program is not None and (match := _match_first(open_ended, start)):
         return match
     candidates = _find_candidates(patterns, start)
-    looks_cut = is_known_cut or any(
-        found.ends_in_literal or found.literal_length >= _MIN_CERTAIN_LENGTH for found in candidates.values()
-    )
-    if not looks_cut or len({_get_statement(pattern.message) for pattern in candidates}) != 1:
+    might_be_cut = is_known_cut or any(map(_follows_wording, candidates.values()))
+    if not might_be_cut or len({_get_statement(pattern.message) for pattern in candidates}) != 1:
         return None
+    ends_inside_word = any(found.ending is Ending.INSIDE_WORD for found in candidates.values())
     incomplete = [pattern for pattern, found in candidates.items() if found.lacks_values]
     # Of the rows that fit equally well, the least specific one says nothing about the missing part.
     ranked = sorted(candidates.items(), key=lambda item: (-item[1].literal_length, item[0].literal_length))
     for pattern, found in ranked:
         # If another wording has a value in the missing part, this one must be true whatever follows.
         if not found.lacks_values and (not incomplete or pattern.text.endswith("{}")):
-            return LineMatch(pattern.message, found.values, found.literal_length)
-    return LineMatch(incomplete[0].message, {}, candidates[incomplete[0]].literal_length, lacks_values=True)
+            return LineMatch(pattern.message, found.values, found.literal_length, ends_inside_word=ends_inside_word)
+    literal_length = candidates[incomplete[0]].literal_length
+    return LineMatch(incomplete[0].message, {}, literal_length, lacks_values=True, ends_inside_word=ends_inside_word)
+
+
+def _follows_wording(found: StartMatch) -> bool:
+    """Return whether a line follows a pattern up to its own end, instead of only beginning in the same way."""
+    if found.ending is Ending.IN_VALUE:
+        return found.literal_length >= _MIN_CERTAIN_LENGTH
+    return found.ending is not Ending.IN_OTHER_TEXT
 
 
 def _find_candidates(patterns: Iterable[_Pattern], start: str) -> dict[_Pattern, StartMatch]:

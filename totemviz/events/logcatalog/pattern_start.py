@@ -1,12 +1,26 @@
 """Matching of a message whose end is missing against the start of a pattern."""
 
 import re
+from enum import Enum, auto
 from typing import NamedTuple
 
 from totemviz.events.logcatalog.rows import FIELD_PATTERNS, PLACEHOLDER
 
 _DELIMITER_LENGTH = 3
 """A field is assumed to end where this many characters of the next literal appear."""
+
+
+class Ending(Enum):
+    """The place in a pattern at which the start of a message ends."""
+
+    INSIDE_WORD = auto()
+    """Inside a word of the literal text. No whole message ends there."""
+    AFTER_LITERAL = auto()
+    """Elsewhere in the literal text, where a shorter message can end too."""
+    IN_VALUE = auto()
+    """In a field that has taken at most one word."""
+    IN_OTHER_TEXT = auto()
+    """In a field that has taken several words, which might be the rest of a different message."""
 
 
 class StartMatch(NamedTuple):
@@ -16,13 +30,13 @@ class StartMatch(NamedTuple):
         values: The named values that are whole.
         literal_length: The number of characters that matched literal text.
         lacks_values: Whether a named value is missing or might be incomplete.
-        ends_in_literal: Whether the text ends with literal text, and not in a field, which would match anything.
+        ending: Where in the pattern the text ends.
     """
 
     values: dict[str, str]
     literal_length: int
     lacks_values: bool
-    ends_in_literal: bool
+    ending: Ending
 
 
 def match_start(pattern: str, text: str) -> StartMatch | None:
@@ -31,7 +45,7 @@ def match_start(pattern: str, text: str) -> StartMatch | None:
     if not text.startswith(first_literal[: len(text)]):
         return None
     literal_length = min(len(text), len(first_literal))
-    last_length = literal_length
+    ending = _classify_ending("", first_literal, literal_length)
     rest = text[literal_length:]
     names = parts[::2]
     values = {}
@@ -42,20 +56,30 @@ def match_start(pattern: str, text: str) -> StartMatch | None:
         end = _find_literal(literal, rest, value.end() if value else 0)
         if end is None:  # The text ends inside this field.
             has_other_literal = bool(literal) and literal[:_DELIMITER_LENGTH] in rest
-            if has_other_literal:
+            has_words_after_value = value is not None and " " in rest[value.end() :]
+            if has_other_literal or has_words_after_value:
                 return None
+            ending = _classify_ending(rest, literal, 0)
             rest = ""
-            last_length = 0
             break
         if name:
             if value is None or value.end() != end:
                 return None
             values[name] = value.group()
-        last_length = min(len(literal), len(rest) - end)
-        literal_length += last_length
+        matched_length = min(len(literal), len(rest) - end)
+        literal_length += matched_length
+        ending = _classify_ending(rest[:end], literal, matched_length)
         rest = rest[end + len(literal) :]
     lacks_values = any(name and name not in values for name in names)
-    return None if rest else StartMatch(values, literal_length, lacks_values, last_length >= _DELIMITER_LENGTH)
+    return None if rest else StartMatch(values, literal_length, lacks_values, ending)
+
+
+def _classify_ending(field: str, literal: str, matched_length: int) -> Ending:
+    """Return where a text ends, given its last field and how much of the following literal it has."""
+    if matched_length < _DELIMITER_LENGTH:
+        return Ending.IN_OTHER_TEXT if " " in field else Ending.IN_VALUE
+    is_inside_word = matched_length < len(literal) and literal[matched_length - 1 : matched_length + 1].isalpha()
+    return Ending.INSIDE_WORD if is_inside_word else Ending.AFTER_LITERAL
 
 
 def _find_literal(literal: str, text: str, start: int) -> int | None:

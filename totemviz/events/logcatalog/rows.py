@@ -69,6 +69,7 @@ class LogEvent(StrEnum):
     STOP_REQUESTED = auto()
     DAEMON_STOPPED = auto()
     PAUSE_ENDED = auto()
+    ADDRESS_KEPT = auto()
     LINK_DOWN = auto()
     LINK_UP = auto()
     NO_LINKS = auto()
@@ -87,6 +88,7 @@ class LogEvent(StrEnum):
     SYNC_COMPLETED = auto()
     QUORUM_LOST = auto()
     QUORUM_GAINED = auto()
+    COROSYNC_LOST = auto()
     COROSYNC_UNAVAILABLE = auto()
     PMXCFS_MEMBERS = auto()
     PMXCFS_MODE = auto()
@@ -132,12 +134,15 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
         patterns: Each known wording of the message.
         meaning: An explanation for cluster admins.
         hint: What to check next on the node `{who}`. It replaces the hint of the message's state.
+        manual_section: The section of the Proxmox VE manual that the hint ends with, as a key of `MANUAL_SECTIONS`.
         programs: The programs that print the message.
         is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
             another message.
         is_routine_at_startup: Whether the message is routine while the daemons on its host are starting.
         is_serious: Whether the message describes a failure or its cause. A report can begin with such a message.
         is_storage_fault: Whether the message reports failed or hung storage. It opens a report before its symptoms.
+        text_matters: Whether lines with different texts are different facts, because they contain a code that the
+            catalog doesn't decode. A report quotes each of them.
         event: What the message states, if anything.
         statuses: The statuses that the message states.
     """
@@ -146,11 +151,13 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
     patterns: tuple[str, ...]
     meaning: str
     hint: str = ""
+    manual_section: str = ""
     programs: tuple[str, ...] = ()
     is_routine: bool = msgspec.field(default=False, name="routine")
     is_routine_at_startup: bool = msgspec.field(default=False, name="routine_at_startup")
     is_serious: bool = msgspec.field(default=False, name="serious")
     is_storage_fault: bool = msgspec.field(default=False, name="storage_fault")
+    text_matters: bool = False
     event: LogEvent | None = None
     statuses: tuple[StatedStatus, ...] = msgspec.field(default=(), name="status")
 

@@ -112,6 +112,7 @@ class _HostReader:
             LogEvent.SYNC_COMPLETED: lambda: self._add(SyncCompleted(UNKNOWN_RING)),
             LogEvent.QUORUM_LOST: lambda: self._add_quorum(quorate=False),
             LogEvent.QUORUM_GAINED: lambda: self._add_quorum(quorate=True),
+            LogEvent.COROSYNC_LOST: self._on_corosync_lost,
             LogEvent.PMXCFS_MODE: self._on_pmxcfs_mode,
             LogEvent.PMXCFS_MEMBERS: self._on_pmxcfs_members,
             LogEvent.PMXCFS_LEADER: self._on_pmxcfs_leader,
@@ -343,6 +344,14 @@ class _HostReader:
 
     # pmxcfs
 
+    def _on_corosync_lost(self) -> None:
+        """Report that pmxcfs has lost its connection to corosync. It logs a line for each of its four connections."""
+        first_line, *_ = select_lines(self._list_nearby_lines(-SECOND, 0), LogEvent.COROSYNC_LOST)
+        # pmxcfs can notice a crash before systemd logs it.
+        is_stop_logged = any(map(_reports_corosync_stop, self._list_nearby_lines(0, SECOND)))
+        if self._line is first_line and not is_stop_logged:
+            self._add(Status(Part.PMXCFS, State.COROSYNC_LOST))
+
     def _on_pmxcfs_mode(self) -> None:
         self._add(DfsmModeChanged(self._line.header.tag, _MODES[self._line.text]))
 
@@ -373,3 +382,9 @@ class _HostReader:
 def _suggests_startup(line: LogLine) -> bool:
     """Return whether a line suggests that corosync is starting. At startup, the node is the only member."""
     return line.is_at_startup or (line.event is LogEvent.MEMBERS_SYNCING and line.values["count"] == "1")
+
+
+def _reports_corosync_stop(line: LogLine) -> bool:
+    """Return whether a line says that corosync has stopped on the host that logged it."""
+    is_stop = any(stated.state in (State.COROSYNC_DOWN, State.COROSYNC_EXITED) for stated in line.statuses)
+    return is_stop and "peer" not in line.values

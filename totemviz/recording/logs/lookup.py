@@ -9,8 +9,11 @@ from totemviz.recording.logs.line_reader import clean_line
 from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line, strip_function_name
 
 BOOT_MARKERS = ("-- Boot ", "-- Reboot ")
-_ELLIPSIS = re.compile(r"…|\.\.\.")
-"""What people put at the end of a line that they shortened, and what `systemctl status` puts in the middle."""
+_ELLIPSIS = re.compile(r"…|\.\.\.(?! +[Ii]gnoring)")
+"""What people put at the end of a line that they shortened, and what `systemctl status` puts in the middle.
+
+Corosync's whole messages about bad packets also have three dots, before the word "ignoring".
+"""
 
 
 @lru_cache(maxsize=128)
@@ -36,8 +39,12 @@ def look_up(header: SplitLogLine, *, might_be_pasted: bool) -> LineMatch | None:
 
 def look_up_start(header: SplitLogLine, *, is_known_cut: bool) -> LineMatch | None:
     """Return the catalog's row for a truncated line, or None if the line's start doesn't identify a row."""
-    start, *omitted = _ELLIPSIS.split(header.text.strip().removesuffix(">"), maxsplit=1)
+    start = _ELLIPSIS.split(header.text.strip().removesuffix(">"), maxsplit=1)[0]
     if header.process == COROSYNC:
         start = strip_function_name(start)
-    is_shortened = bool(omitted) and header.process != "systemd"  # Whole messages of systemd end with an ellipsis.
-    return matcher.match_cut_line(header.process or None, start, is_known_cut=is_known_cut or is_shortened)
+    return matcher.match_cut_line(header.process or None, start, is_known_cut=is_known_cut or is_shortened(header))
+
+
+def is_shortened(header: SplitLogLine) -> bool:
+    """Return whether an ellipsis replaces a part of a line that the catalog doesn't know as a whole."""
+    return header.process != "systemd" and bool(_ELLIPSIS.search(header.text))  # Whole messages of systemd have one.

@@ -22,7 +22,7 @@ from totemviz.recording.logs.floods import FloodFilter
 from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, LogError, is_separator, read_blocks
 from totemviz.recording.logs.line_window import LineWindow
 from totemviz.recording.logs.log_line import LogLine
-from totemviz.recording.logs.lookup import look_up, look_up_start, split_line
+from totemviz.recording.logs.lookup import is_shortened, look_up, look_up_start, split_line
 from totemviz.recording.logs.mail_source import is_quoted_printable
 from totemviz.recording.logs.structured_formats import RecordReader
 from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine
@@ -224,7 +224,8 @@ class _LogParser:
         is_from_cluster = header.process in _CLUSTER_PROGRAMS and header.level != "debug"
         if match is None and (might_be_pasted or is_from_cluster):
             match = look_up_start(header, is_known_cut=False)
-            if match is not None and header.stamp:
+            # A line that ends after a whole word might be a whole message, such as an older wording.
+            if match is not None and header.stamp and (match.ends_inside_word or is_shortened(header)):
                 self._damaged.add(Damage.CUT, number)
         if match is None and is_from_cluster and matcher.begins_with_finding(header.process, header.text.strip()):
             self._damaged.add(Damage.EXTRA_TEXT, number)
