@@ -4,6 +4,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.paths import TESTS
+from totemviz.events.status import State
+from totemviz.explain.incidents import RecordedIncidents
 from totemviz.explain.report import build_explain_report
 from totemviz.fileio.input_streams import InputSource
 from totemviz.filetypes.detection import FileType
@@ -19,6 +21,7 @@ WRITTEN_S = 1_798_700_000  # December 31, 2026
 EXPIRY = "watchdog-mux[7]: client (PID 9) watchdog expired - disable watchdog updates"
 BOOT = "kernel: Linux version 6.8.12-4-pve"
 CRON = "CRON[3]: (root) CMD (true)"
+NO_LINKS = "corosync[8]: [KNET  ] host: host: 2 has no active links"
 START = "corosync[9]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 
 
@@ -41,3 +44,8 @@ def make_log(lines: dict[float, str], host: str = "pve1") -> str:
 
 def explain(*logs: str) -> dict[str, Any]:
     return render_json(build_explain_report(open_logs(*logs)))
+
+
+def find_roots(logs: list[str], state: State) -> set[State]:
+    spans = RecordedIncidents(open_logs(*logs).merged).state.spans
+    return {spans[root].state for span in spans if span.state is state for root in span.roots}

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.commands import run_totemviz
-from tests.explain.reading import BOOT, CASES, CRON, EXPIRY, START, explain, make_log, open_logs
+from tests.explain.reading import BOOT, CASES, CRON, EXPIRY, NO_LINKS, START, explain, find_roots, make_log, open_logs
 from totemviz.events.logcatalog.matcher import match_line
 from totemviz.events.status import Part, State
 from totemviz.examples.recordings import find_recording
@@ -23,7 +23,6 @@ EXCERPTS = Path(__file__).with_name("excerpts")
 STOP = "corosync[8]: [MAIN  ] Corosync Cluster Engine exiting normally"
 SAME_MEMBERS = "corosync[8]: [TOTEM ] A new membership (1.d) was formed. Members"
 CONSENSUS = "corosync[8]: [TOTEM ] The consensus timeout expired."
-NO_LINKS = "corosync[8]: [KNET  ] host: host: 2 has no active links"
 RETRY = "pmxcfs[4]: [status] notice: cpg_send_message retry 10"
 RETRANSMIT = "corosync[8]: [TOTEM ] Retransmit List: {:x}"
 
@@ -31,11 +30,6 @@ RETRANSMIT = "corosync[8]: [TOTEM ] Retransmit List: {:x}"
 def read(pattern: str, recording: str = "") -> list[str]:
     directory = find_recording(recording).directory if recording else EXCERPTS
     return [path.read_text(encoding="utf-8") for path in sorted(directory.glob(pattern))]
-
-
-def find_roots(logs: list[str], state: State) -> set[State]:
-    spans = RecordedIncidents(open_logs(*logs).merged).state.spans
-    return {spans[root].state for span in spans if span.state is state for root in span.roots}
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.explain.reading import CRON, EXPIRY, START, explain, make_log, open_logs
-from tests.explain.test_excerpts import NO_LINKS, find_roots
+from tests.explain.reading import CRON, EXPIRY, NO_LINKS, START, explain, find_roots, make_log, open_logs
 from totemviz.errors import UserError
 from totemviz.events.logcatalog.matcher import match_line
 from totemviz.events.status import State
@@ -171,7 +170,7 @@ def test_mount_error_is_decoded(error, words):
 )
 def test_other_values_are_each_quoted(start, values):
     inputs = open_logs(make_log({second: start + value for second, value in enumerate(values)}))
-    assert not list_missing(values, " ".join(render_text(build_explain_report(inputs)).split()))
+    assert not list_missing(values, list(render_text(build_explain_report(inputs))))
 
 
 # Public cases
