@@ -7,10 +7,12 @@ import click
 import msgspec
 
 from tests.commands import run_as_main
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, CURRENT_QUIRKS
 from tests.conformance.table import find_captures, shadow_capture
 from totemviz.cli.options import authkey_option
 from totemviz.cli.output import print_json, print_line
 from totemviz.errors import UserError
+from totemviz.protocols.totem.config import Quirks
 from totemviz.recording.packets.crypto import Keyring
 
 MAX_LISTED_DIFFERENCES = 20
@@ -22,7 +24,8 @@ MIN_MATCH_PERCENT = 99.5
 @click.argument("paths", metavar="CAPTURE...", nargs=-1, required=True)
 @authkey_option
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object for each capture.")
-def shadow(paths: tuple[str, ...], authkeys: tuple[str, ...], as_json: bool) -> None:
+@click.option("--older", is_flag=True, help="Turn on the bugs that corosync 3.2.0 has fixed.")
+def shadow(paths: tuple[str, ...], authkeys: tuple[str, ...], as_json: bool, older: bool) -> None:
     """Replay the node that made CAPTURE through our ring and services, and compare what both sent.
 
     If CAPTURE is a directory, every capture in it is compared, using the authkey and corosync.conf in the same
@@ -30,14 +33,15 @@ def shadow(paths: tuple[str, ...], authkeys: tuple[str, ...], as_json: bool) -> 
     """
     keys = Keyring.load(authkeys) if authkeys else None
     files = [file for path in map(Path, paths) for file in (find_captures(path) if path.is_dir() else [path])]
+    quirks = COROSYNC_3_1_QUIRKS if older else CURRENT_QUIRKS
     if len(files) == 1:
-        _print_comparison(files[0], keys, as_json)
+        _print_comparison(files[0], keys, quirks, as_json)
     else:
-        _print_summary(files, keys)
+        _print_summary(files, keys, quirks)
 
 
-def _print_comparison(capture: Path, keys: Keyring | None, as_json: bool) -> None:
-    ring, services = shadow_capture(capture, keys)
+def _print_comparison(capture: Path, keys: Keyring | None, quirks: Quirks, as_json: bool) -> None:
+    ring, services = shadow_capture(capture, keys, quirks)
     if as_json:
         print_json(msgspec.to_builtins(ring) | {"services": msgspec.to_builtins(services)})
         return
@@ -65,13 +69,13 @@ def _print_comparison(capture: Path, keys: Keyring | None, as_json: bool) -> Non
         print_line(f"… and {len(differences) - MAX_LISTED_DIFFERENCES} more; --json has them all")
 
 
-def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
+def _print_summary(captures: list[Path], keys: Keyring | None, quirks: Quirks) -> None:
     """Print one line for each capture and a total. Exit with code 1 if any match rate is too low."""
     matched = total = failures = 0
     for capture in captures:
         name = f"{capture.parent.name}/{capture.name}"
         try:
-            ring, services = shadow_capture(capture, keys)
+            ring, services = shadow_capture(capture, keys, quirks)
         except UserError as error:
             print_line(f"{'':8}{name}: {error}")
             continue

@@ -161,12 +161,13 @@ def build_ring_at_visit(traffic: NodeTraffic, config: TotemConfig, visit: Record
     node.token_held = visit.idle
     node.waiting_trans_ack = False
     node.save_token(msgspec.structs.replace(token), node.get_successor())
+    node.global_seqno = _count_earlier_multicasts(traffic, visit)
     _fill_queue(traffic, node, visit)
     return node
 
 
 def _fill_queue(traffic: NodeTraffic, node: TotemStateMachine, visit: RecordedVisit) -> None:
-    """Restore the recorded messages that might be requested again, and the node's message counter."""
+    """Restore the recorded messages that might be requested again."""
     ring_id: RingId = visit.sent.ring_id
     node.regular.reset((visit.received.aru + 1) & U32_MASK)
     for arrival in traffic.received:
@@ -178,8 +179,19 @@ def _fill_queue(traffic: NodeTraffic, node: TotemStateMachine, visit: RecordedVi
     for seq, outbound in traffic.mcasts.get(ring_id, {}).items():
         if outbound.time_ns < visit.sent_ns and node.regular.in_range(seq) and isinstance(outbound.message, Mcast):
             node.regular.insert(seq, StoredMessage(outbound.message, outbound.message.encode()))
+
+
+def _count_earlier_multicasts(traffic: NodeTraffic, visit: RecordedVisit) -> int:
+    """Return the node's message counter after a visit, according to the `this_seqno` of its next captured message.
+
+    If the node was isolated in between, that number includes the packets of its single-node rings, which never reached
+    the wire. The replay sends these packets too, so they are subtracted.
+    """
     for outbound in traffic.sent:
         message = outbound.message
         if isinstance(message, Mcast) and message.system_from == traffic.nodeid and outbound.time_ns > visit.sent_ns:
-            node.global_seqno = message.this_seqno
-            return
+            later_seqs = range(visit.sent.ring_id.seq + 1, message.ring_id.seq + 1)
+            own_rings = {RingId(traffic.nodeid, seq) for seq in later_seqs}
+            single_node_rings = own_rings - traffic.token_rings
+            return message.this_seqno - sum(map(traffic.count_unseen_packets, single_node_rings))
+    return 0

@@ -209,7 +209,7 @@ class NodeTraffic:
             alone = RingId(self.nodeid, get_ring_seq(message))
             above = alone.seq - ring_seq
             restarted = ring_seq >= 0 and above > 0 and above % RING_SEQ_STEP == 1 and silence_ns > SILENT_START_NS
-            if restarted or (ring_seq < 0 and alone not in self._token_rings):
+            if restarted or (ring_seq < 0 and alone not in self.token_rings):
                 merge_ns = outbound.time_ns if isinstance(message, MergeDetect) else -1
                 stored = alone.seq - 1 - RING_SEQ_STEP
                 starts.append(ProcessLifetime(outbound.time_ns, 0, stored, self.count_ordered_packets(alone), merge_ns))
@@ -225,7 +225,8 @@ class NodeTraffic:
             last_ns = outbound.time_ns
 
     @property
-    def _token_rings(self) -> set[RingId]:
+    def token_rings(self) -> set[RingId]:
+        """The rings in which the node passed the token to another node."""
         return {ring_id for ring_id, _ in self.tokens}
 
     def count_ordered_packets(self, ring_id: RingId) -> int:
@@ -236,6 +237,10 @@ class NodeTraffic:
                     if entry.ring_id == ring_id:
                         return entry.aru
         return 0
+
+    def count_unseen_packets(self, ring_id: RingId) -> int:
+        """Return how many packets of a single-node ring never reached the wire, because the node was isolated."""
+        return max(0, self.count_ordered_packets(ring_id) - len(self.mcasts.get(ring_id, {})))
 
     def find_next_sent_ns(self, time_ns: int) -> int | None:
         """Return the time of the real node's first datagram at or after `time_ns`, or None."""

@@ -5,16 +5,22 @@ The daemon receives what the real ring delivered, and the messages that it sends
 
 from collections.abc import Callable, Iterable, Mapping
 
+from msgspec.structs import replace
+
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
 from totemviz.protocols.corosync.daemon import CorosyncDaemon
 from totemviz.protocols.corosync.votequorum_qdevice import QdeviceState
-from totemviz.protocols.totem.config import TotemConfig
+from totemviz.protocols.totem.config import Quirks, TotemConfig
 from totemviz.protocols.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent, TotemTimer
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.totempg import PacketError, Reassembler
 
 MAX_SYNC_TOKENS = 16
 """Number of token visits that a service gets between two messages to finish its synchronization."""
+
+CURRENT_QUIRKS = Quirks()
+COROSYNC_3_1_QUIRKS = Quirks(barrier_abort_keeps_joinlists=True)
+"""The bugs of the version that made the captures in `tests/recording`."""
 
 
 class _FakeRing(TotemStateMachine):
@@ -128,6 +134,11 @@ class RecordedDaemon:
         self.cpg.connect(self._last_client)
         self.cpg.join(self._last_client, pid, group)
         return self._last_client
+
+
+def apply_quirks(conf: CorosyncConf, quirks: Quirks) -> CorosyncConf:
+    """Return a configuration whose daemon has the given bugs."""
+    return replace(conf, totem=replace(conf.totem, quirks=quirks))
 
 
 def build_conf(nodeids: Iterable[int], votes: Mapping[int, int], version: int = 0) -> CorosyncConf:

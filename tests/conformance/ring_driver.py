@@ -330,8 +330,7 @@ class RingDriver(ABC):
         node = self._ring
         if self._is_in_unseen_ring or installed.members != (node.nodeid,) or self._links.is_any_reachable(self._now_ns):
             return
-        seen = len(self._mcasts.get(installed.ring_id, {}))
-        for _ in range(self._traffic.count_ordered_packets(installed.ring_id) - seen):
+        for _ in range(self._traffic.count_unseen_packets(installed.ring_id)):
             node.get_active_send_queue().append(QueuedPacket(b""))
 
     def _find_hold_cancel_time_ns(self, time_ns: int, ring_id: RingId) -> int:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 import msgspec
 
 from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
-from tests.conformance.recorded_daemon import MAX_SYNC_TOKENS, RecordedDaemon, build_conf
+from tests.conformance.recorded_daemon import CURRENT_QUIRKS, MAX_SYNC_TOKENS, RecordedDaemon, apply_quirks, build_conf
 from totemviz.events.events import RunStarted
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.cmap_config_version import CONFIG_VERSION
@@ -31,6 +31,7 @@ from totemviz.protocols.corosync.wire import (
     OpaqueMessage,
     ProcJoin,
     ProcLeave,
+    QdeviceExtraInfo,
     QdeviceRegister,
     ReloadConfig,
     ServiceMessage,
@@ -40,6 +41,7 @@ from totemviz.protocols.corosync.wire import (
     VotequorumReconfigure,
     decode_message,
 )
+from totemviz.protocols.totem.config import Quirks
 from totemviz.protocols.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent
 from totemviz.protocols.totem.seq import U32_MASK
 from totemviz.protocols.totem.totempg import PacketError, Reassembler
@@ -81,14 +83,16 @@ class ServiceResult(msgspec.Struct):
     mismatches: list[ServiceDifference] = msgspec.field(default_factory=list)
 
 
-def shadow_services(timeline: Timeline, nodeid: int, confs: Sequence[CorosyncConf] = ()) -> ServiceResult:
+def shadow_services(
+    timeline: Timeline, nodeid: int, confs: Sequence[CorosyncConf] = (), quirks: Quirks = CURRENT_QUIRKS
+) -> ServiceResult:
     """Replay node `nodeid` of a recorded timeline through our services, and compare the messages.
 
     `confs` holds the initial corosync.conf and the one after each reload. By default, the nodes, votes, and
-    config_version are derived from the messages.
+    config_version are derived from the messages. `quirks` has the bugs of the recorded version.
     """
     result = ServiceResult()
-    files = deque(confs)
+    files = deque(apply_quirks(conf, quirks) for conf in confs)
 
     def next_conf() -> CorosyncConf:
         if len(files) > 1:
@@ -103,7 +107,7 @@ def shadow_services(timeline: Timeline, nodeid: int, confs: Sequence[CorosyncCon
         if files:
             ServicesShadow(nodeid, files[0], history, result, next_conf).play()
         elif (derived_conf := _derive_conf(history, nodeid, nodeids)) is not None:
-            ServicesShadow(nodeid, derived_conf, history, result).play()
+            ServicesShadow(nodeid, apply_quirks(derived_conf, quirks), history, result).play()
     return result
 
 
@@ -199,8 +203,10 @@ class ServicesShadow:
         if isinstance(body, OPERATOR_MESSAGES):
             return False
         if isinstance(body, QdeviceRegister):
-            if not self._daemon.device.registered and not self._daemon.is_synchronizing:
+            if body.operation and not self._daemon.device.registered and not self._daemon.is_synchronizing:
                 self._daemon.device.register(body.name.partition(b"\0")[0].decode("latin-1"))
+        elif isinstance(body, QdeviceExtraInfo) and not body.extra_info:
+            self._daemon.device.unregister()
         elif isinstance(body, NodeInfoMessage) and body.nodeid == self._nodeid:
             self._poll(body.flags)
         elif isinstance(body, SyncBarrier) and self._daemon.is_synchronizing and self._daemon.device.waiting_for_poll:

@@ -12,8 +12,10 @@ import msgspec
 
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.reachability import load_complete_capture
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS
 from tests.conformance.services import ServiceResult, shadow_services
 from tests.recording.recordings import DATA, LAB
+from totemviz.protocols.totem.config import Quirks
 from totemviz.recording.input_files import load_conf
 from totemviz.recording.packets.crypto import Keyring
 
@@ -55,7 +57,8 @@ A few fields aren't compared, because their values are unpredictable: `target` w
 `backlog` (the length of a queue that a capture doesn't show), and the padding and connection pointers in service
 messages.
 
-The recordings in `tests/recording` include every capture in which we found a mismatch.
+The recordings in `tests/recording` include every capture in which we found a mismatch that remains. Two excerpts in
+`tests/conformance/data` check corosync 3.2.0 and libknet 1.36 in the same way, and match completely.
 `tests/conformance/results.md` has the figures for each capture and type of packet. To regenerate that file and this
 page, run `python -m tests.update_golden conformance`.
 
@@ -72,11 +75,14 @@ regenerate this file, run `python -m tests.update_golden conformance`.
 """
 
 
-def shadow_capture(path: Path, keys: Keyring | None = None) -> tuple[ShadowResult, ServiceResult]:
+def shadow_capture(
+    path: Path, keys: Keyring | None = None, quirks: Quirks = COROSYNC_3_1_QUIRKS
+) -> tuple[ShadowResult, ServiceResult]:
     """Run the ring and service comparisons for the node that made a capture.
 
     A number at the end of the file name, as in `pve2.pcap`, suggests the node. The directory can also hold the
-    cluster's `authkey`, its initial `corosync.conf`, and `corosync.conf.2` and so on for each reload.
+    cluster's `authkey`, its initial `corosync.conf`, and `corosync.conf.2` and so on for each reload. By default,
+    `quirks` fits the captures in the table.
     """
     if keys is None and (key := path.parent / "authkey").is_file():
         keys = Keyring.load([key])
@@ -88,7 +94,7 @@ def shadow_capture(path: Path, keys: Keyring | None = None) -> tuple[ShadowResul
     node = find_capturing_node(timeline, int(number[0]) if number else 0)
     confs = [conf for conf in confs if any(member.nodeid == node for member in conf.nodes)]
     ring = shadow_ring(timeline, node, [conf.totem for conf in confs])
-    return ring, shadow_services(timeline, node, confs)
+    return ring, shadow_services(timeline, node, confs, quirks)
 
 
 def format_row(name: str, ring: ShadowResult, services: ServiceResult) -> str:

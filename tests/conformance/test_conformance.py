@@ -11,6 +11,7 @@ from tests.commands import run_test_command
 from tests.conformance.__main__ import shadow as shadow_tool
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.reachability import load_complete_capture
+from tests.conformance.recorded_daemon import CURRENT_QUIRKS
 from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
@@ -58,6 +59,16 @@ def test_all_datagrams_and_service_messages_match_recording(name: str) -> None:
     assert format_row(name, ring, services) in TABLE.read_text().splitlines()
 
 
+@pytest.mark.parametrize("name", ["link-down-pve3", "write-in-flight-pve1"])
+def test_captures_of_corosync_3_2_match_completely(name: str) -> None:
+    """One has packets that the isolated node never sent, and the other has a link that a message brings up."""
+    ring, services = both_shadowed(Path(__file__).with_name("data") / f"{name}.pcap.gz", quirks=CURRENT_QUIRKS)
+    assert ring.mismatches == services.mismatches == []
+    assert ring.by_type["memb_commit_token"].matched >= 2
+    assert ring.by_type["mcast"].matched >= 9
+    assert ring.resync_count == 0
+
+
 @pytest.mark.slow
 def test_replay_resynchronizes_after_missing_frame_or_late_start(tmp_path: Path) -> None:
     """The missing frame is a join, so our state machine first forms a different ring."""
@@ -65,7 +76,7 @@ def test_replay_resynchronizes_after_missing_frame_or_late_start(tmp_path: Path)
     gap = write_frames(tmp_path / "gap.pcap", frames[:28] + frames[29:])
     late = write_capture_tail(DATA / "delay-kill-pve1.pcap.gz", 2.5, tmp_path / "late.pcap")
     for capture, resync_count, missed, messages in (gap, 1, 12, 20), (late, 0, 1, 15):
-        result = json.loads(run_test_command(shadow_tool, capture, "--json").stdout)
+        result = json.loads(run_test_command(shadow_tool, capture, "--json", "--older").stdout)
         assert result["resync_count"] == resync_count
         assert 100 < result["outbound"] < result["matched"] + missed
         assert result["services"]["matched"] == result["services"]["total"] > messages
@@ -113,7 +124,8 @@ def test_captures_of_simulated_nodes_match_completely(name: str, tmp_path: Path)
     nodes, seconds, loss, interventions = RUNS[name]
     timeline = simulate(nodes, seconds, *interventions, loss=loss)
     for node in (1, nodes):
-        result, services = both_shadowed(write_node_capture(timeline, node, tmp_path / f"pve{node}.pcap"))
+        capture = write_node_capture(timeline, node, tmp_path / f"pve{node}.pcap")
+        result, services = both_shadowed(capture, quirks=CURRENT_QUIRKS)
         assert result.outbound > 100
         assert result.matched == result.outbound, result.mismatches[:3]
         assert services.matched == services.total > 10, services.mismatches[:3]

@@ -15,6 +15,7 @@ from pathlib import Path
 import apsw
 
 from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
 from tests.conformance.services import ServiceResult, ServicesShadow, iter_sent_messages
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.errors import UserError
@@ -89,7 +90,7 @@ class _ServicesWithPmxcfs(ServicesShadow):
     def __init__(self, nodeid: int, conf: CorosyncConf, history: DaemonHistory, pmxcfs: _PmxcfsReplica) -> None:
         self._pmxcfs = pmxcfs
         self._client = 0
-        super().__init__(nodeid, conf, history, ServiceResult())
+        super().__init__(nodeid, apply_quirks(conf, COROSYNC_3_1_QUIRKS), history, ServiceResult())
 
     def _join(self, pid: int, group: bytes) -> None:
         super()._join(pid, group)

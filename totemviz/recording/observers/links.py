@@ -3,6 +3,10 @@
 A link comes up after three timely pongs. It goes down if no pong arrives within the ping timeout, which is longer for a
 new link. A failure is noticed at the node's next ping or pong, so its event is a few tenths of a second late.
 
+Since knet 1.27, one pong is enough if a message from an unreachable host follows it (`threads_rx.c: _fast_data_up`).
+Older versions discard that message. A capture doesn't show the version, so the message counts only if the node uses the
+link before the next pong.
+
 As in knet, a host is the node at the other end of a link.
 """
 
@@ -52,6 +56,7 @@ class _Link(msgspec.Struct):
         pong_count: The number of timely pongs since the link was last down.
         pong_ns: The time of the last pong.
         down_ns: When the link last went down, or 0.
+        early_message_ns: When the first message since the last pong arrived while the link was down, or None.
         reported_latency_ns: The latency in the last event.
     """
 
@@ -63,6 +68,7 @@ class _Link(msgspec.Struct):
     pong_count: int = 0
     pong_ns: int = 0
     down_ns: int = 0
+    early_message_ns: int | None = None
     latency_ns: int = UNKNOWN
     reported_latency_ns: int = UNKNOWN
 
@@ -98,10 +104,14 @@ def find_link_changes(traffic: Traffic, resets: list[Inference]) -> list[Inferen
         if packet_type == knet.PONG:
             for node in route.reached:
                 links[node].handle_pong(time_ns, route.source, data)
-        elif route.shows_departure and packet_type == knet.PING:
-            links[route.source].handle_ping(time_ns, route.target, data)
-        elif route.shows_departure:
-            links[route.source].handle_message(time_ns, route.target, route.link)
+        elif packet_type == knet.PING:
+            if route.shows_departure:
+                links[route.source].handle_ping(time_ns, route.target, data)
+        else:
+            if route.shows_departure:
+                links[route.source].handle_sent_message(time_ns, route.target, route.link)
+            for node in route.reached:
+                links[node].handle_received_message(time_ns, route.source, route.link)
     return changes
 
 
@@ -153,6 +163,7 @@ class _NodeLinks:
         ping_ns = dict(link.pings).get(knet.read_echoed_bytes(pong))
         link.latency_ns = UNKNOWN if ping_ns is None else time_ns - ping_ns
         link.pong_ns = time_ns
+        link.early_message_ns = None
         has_lost_race = time_ns - link.down_ns < PONG_RACE_WINDOW_NS
         is_late = link.latency_ns > self._ping_timeout_ns
         if not has_lost_race and not is_late:
@@ -162,7 +173,17 @@ class _NodeLinks:
         elif not link.is_up and link.pong_count >= PONGS_TO_LINK_UP:
             self._report(time_ns, link, "up")
 
-    def handle_message(self, time_ns: int, host: int, number: int) -> None:
+    def handle_received_message(self, time_ns: int, host: int, number: int) -> None:
+        """Note the first message from an unreachable host that follows a pong."""
+        link = self._links.get((host, number))
+        if link is None or link.is_up or not link.pong_count or link.early_message_ns is not None:
+            return
+        was_down = link.new_since_ns != _LONG_AGO_NS  # Otherwise, the link might have been up before the capture.
+        is_reachable = any(other.is_up for other in self._links.values() if other.host == host)
+        if was_down and not is_reachable:
+            link.early_message_ns = time_ns
+
+    def handle_sent_message(self, time_ns: int, host: int, number: int) -> None:
         """Note that the node sent a message, which proves that the link is up and carries the traffic."""
         if self._active_links.get(host) == number:
             return
@@ -171,7 +192,7 @@ class _NodeLinks:
         if not link.is_up:
             link.new_since_ns = link.down_ns or _LONG_AGO_NS
             link.pong_ns = time_ns
-            self._report(time_ns, link, "up")
+            self._report(link.early_message_ns or time_ns, link, "up")
         self._report(time_ns, link, "best")  # This is knet's word for the link that carries the traffic.
 
     def _expire_links(self, now_ns: int) -> None:
@@ -183,6 +204,7 @@ class _NodeLinks:
                 continue
             link.pong_count = 0
             link.down_ns = now_ns
+            link.early_message_ns = None
             link.latency_ns = UNKNOWN
             if self._active_links.get(link.host) == link.number:
                 del self._active_links[link.host]
