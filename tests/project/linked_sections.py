@@ -12,7 +12,7 @@ LINKED_SECTIONS = (
     ManualSection("Preparing Nodes", "pvecm", "_preparing_nodes"),
     ManualSection("Multiple Clusters in the Same Network", "pvecm", "_multiple_clusters_in_the_same_network"),
     ManualSection("Adding Nodes to the Cluster", "pvecm", "pvecm_join_node_to_cluster"),
-    ManualSection("Remove a Cluster Node", "pvecm", "_remove_a_cluster_node"),
+    ManualSection("Remove a Cluster Node", "pvecm", "pvecm_remove_node"),
     ManualSection("Cleanup Steps After Node Removal", "pvecm", "_cleanup_steps_after_node_removal"),
     ManualSection("Separate a Node Without Reinstalling", "pvecm", "pvecm_separate_node_without_reinstall"),
     ManualSection("Network Requirements", "pvecm", "pvecm_cluster_network_requirements"),
