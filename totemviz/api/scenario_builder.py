@@ -12,6 +12,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.events.events import FileSystem
 from totemviz.examples.paper_scenarios import find_scenario_path
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
+from totemviz.protocols.corosync.conf_versions import find_version_errors, require_current_version
 from totemviz.session.runs.variations import shift_interventions
 from totemviz.session.storage.scenario_input import ScenarioInput, open_scenario_file
 from totemviz.session.storage.serialize import extract_current_branch
@@ -212,6 +213,7 @@ def _configure_corosync(
 ) -> tuple[Scenario, CorosyncConf]:
     """Apply the options `totem`, `links`, and `qdevice`."""
     totem = {}
+    is_for_older_version = bool(find_version_errors(conf))
     for setting in options.totem:
         key, _, value = setting.removeprefix("totem.").partition("=")
         with _prefix_errors_with_option(options, "totem", setting):
@@ -221,6 +223,9 @@ def _configure_corosync(
                 raise UserError("Use a whole number, such as 10000. As in corosync.conf, times are in ms.")
             totem[key] = int(value)
             conf = copy_with_totem_key(conf, key, totem[key])
+    if options.totem and not is_for_older_version:  # A later setting can make up for an earlier one.
+        with _prefix_errors_with_option(options, "totem"):
+            require_current_version(conf)
     if options.links is not None:
         with _prefix_errors_with_option(options, "links"):
             if not isinstance(options.links, int):

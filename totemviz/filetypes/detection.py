@@ -135,7 +135,8 @@ def _is_binary(text: str) -> bool:
     begins_with_log_line = _DATED_LOG_LINE.search(without_zeros, 0, _FIRST_LINES_LENGTH) is not None
     has_foreign_header = _FOREIGN_HEADER.match(without_zeros if begins_with_log_line else text.strip("\0")) is not None
     is_unprintable = len(_UNPRINTABLE.findall(text)) >= len(without_zeros) / 4
-    return bool(text) and (has_foreign_header or is_unprintable)
+    # A corosync.conf can be indented with the byte 0xA0, which isn't valid UTF-8.
+    return bool(text) and (has_foreign_header or (is_unprintable and not resembles_conf(text)))
 
 
 def _is_key(content: bytes) -> bool:

@@ -13,9 +13,15 @@ from difflib import get_close_matches
 from totemviz.lint.conf_queries import is_proxmox, list_sections
 from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits, suggest_node_id_edits
 from totemviz.lint.quorum_rules import can_stay_quorate_alone
-from totemviz.lint.timeouts import WATCHDOG_MS, allows_second_attempt
+from totemviz.lint.timeouts import (
+    HA_LIMIT_MS,
+    RECOMMENDED_LIMIT_MS,
+    SUGGESTED_LIMIT_MS,
+    WATCHDOG_MS,
+    allows_second_attempt,
+)
 from totemviz.lint.warning import LintWarning, make_warning
-from totemviz.protocols.corosync.conf import CONF_SCHEMA, CorosyncConf
+from totemviz.protocols.corosync.conf import CONF_SCHEMA, IGNORED_CIPHER_NAMES, CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection
 from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
@@ -34,22 +40,37 @@ def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
     """Check that a new membership forms before the watchdog expires. Until then, no HA lock is renewed."""
-    removal_ms = conf.totem.failure_detection_ms
-    token_ms = conf.totem.token_ms
-    if not is_proxmox(conf) or _allows_second_attempt(conf):
+    name = _classify_timeouts(conf)
+    if not is_proxmox(conf) or not name:
         return None
     return make_warning(
         conf,
-        "watchdog" if removal_ms >= WATCHDOG_MS else "watchdog.second_try",
+        name,
         _find_totem_line(conf, "token", "token_coefficient", "consensus"),
         *_suggest_shorter_timeouts(conf),
-        removal_time=_format_seconds(removal_ms),
-        token=_format_seconds(token_ms),
+        removal_time=_format_seconds(conf.totem.failure_detection_ms),
+        token=_format_seconds(conf.totem.token_ms),
+        suggested_limit=_format_seconds(SUGGESTED_LIMIT_MS),
+        recommended_limit=_format_seconds(RECOMMENDED_LIMIT_MS),
+        ha_limit=_format_seconds(HA_LIMIT_MS),
     )
 
 
-def _allows_second_attempt(conf: CorosyncConf) -> bool:
-    return allows_second_attempt(conf.totem.token_ms, conf.totem.consensus_ms)
+def _classify_timeouts(conf: CorosyncConf) -> str:
+    """Return the name of the warning about the token and consensus timeouts, or "" if they are short enough."""
+    totem = conf.totem
+    removal_ms = totem.failure_detection_ms
+    if removal_ms >= WATCHDOG_MS:
+        return "watchdog"
+    if removal_ms > HA_LIMIT_MS:
+        return "watchdog.no_margin"
+    if not allows_second_attempt(totem.token_ms, totem.consensus_ms):
+        return "watchdog.second_try"
+    if removal_ms > RECOMMENDED_LIMIT_MS:
+        return "watchdog.small_margin"
+    if removal_ms > SUGGESTED_LIMIT_MS:
+        return "watchdog.slow"
+    return ""
 
 
 def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
@@ -57,7 +78,7 @@ def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
 
 
 def _suggest_shorter_timeouts(conf: CorosyncConf) -> list[ConfEdit]:
-    """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
+    """Return the fewest edits that restore default timeouts so that no warning about their length remains."""
     _, proxmox_coefficient_ms = DEFAULT_TOKEN_COEFFICIENTS_MS
     removals = _list_timeout_removals(conf)
     all_edits = [ConfEdit("totem.token_coefficient", str(proxmox_coefficient_ms)), *removals]
@@ -66,7 +87,7 @@ def _suggest_shorter_timeouts(conf: CorosyncConf) -> list[ConfEdit]:
         if not can_apply_edits(conf, *edits):
             continue
         edited = apply_edits(conf, edits, errors=[])  # With an `errors` list, the file's existing errors are tolerated.
-        if _allows_second_attempt(edited):
+        if not _classify_timeouts(edited):
             return edits
     return all_edits
 
@@ -177,6 +198,16 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     return make_warning(conf, name, line, *edits, reason=reason, key=key_advice)
 
 
+def _check_cipher_name(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.get_effective_entry("totem", "crypto_cipher")
+    if entry is None or entry.value not in IGNORED_CIPHER_NAMES:
+        return None
+    edit = ConfEdit("totem.crypto_cipher", IGNORED_CIPHER_NAMES[entry.value])
+    # Without encryption, the other warning has the complete fix.
+    edits = [edit] if conf.encrypted else []
+    return make_warning(conf, "cipher_name", entry.line, *edits, cipher=entry.value)
+
+
 def _suggest_encryption(conf: CorosyncConf, configured_keys: Collection[str]) -> list[ConfEdit]:
     """Return the edits that enable encryption with the default algorithms. Encryption requires knet and node IDs."""
     edits = [ConfEdit(f"totem.{key}") for key in ("crypto_cipher", "crypto_hash") if key in configured_keys]
@@ -247,6 +278,7 @@ GENERAL_RULES = (
     _check_redundant_link,
     _check_interface_sections,
     _check_encryption,
+    _check_cipher_name,
 )
 
 

@@ -12,16 +12,16 @@ from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
 from totemviz.grouping import group_by
 from totemviz.lint.conf_queries import is_proxmox, list_link_settings
-from totemviz.lint.dscp import find_dscp_errors
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.fixes import flatten_edits
 from totemviz.lint.general_rules import check_general_rules
 from totemviz.lint.link_rules import check_links
 from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
-from totemviz.lint.timeouts import WATCHDOG_MS, Timeout, calculate_recovery_times_ms, list_timeouts
+from totemviz.lint.timeouts import HA_LIMIT_MS, WATCHDOG_MS, Timeout, calculate_recovery_times_ms, list_timeouts
 from totemviz.lint.warning import LintSeverity, LintWarning
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse_leniently
 from totemviz.protocols.corosync.conf_parser import StrayLineError
+from totemviz.protocols.corosync.conf_versions import find_version_errors
 from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS
 from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report, ReportItem, ReportSection, make_bullet_section
@@ -44,6 +44,7 @@ _FRAGMENT_NOTE = (
     "The text has no nodelist, so it seems to quote only a part of corosync.conf. The timeouts and the votes depend on "
     "the nodes. To check them, run `totemviz lint FILE` on the whole file."
 )
+_VERSION_REJECTION = "Current versions of corosync don't start with this file, although older versions might."
 _SIMULATION_HINT = "To simulate failures in this cluster, run `totemviz run --conf FILE`."
 
 
@@ -116,11 +117,12 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> L
         conf: The parsed file. If the file has errors, this is what its author probably intended.
         errors: The errors that the parser found, for which corosync would refuse to start.
     """
-    errors = (*errors, *find_dscp_errors(conf))
+    depends_on_version = not errors
+    errors = (*errors, *find_version_errors(conf))
     warnings = lint_conf(conf)
     verdicts = list(_summarize_failures(conf))
     if errors:
-        headline = _describe_rejection(warnings)
+        headline = _VERSION_REJECTION if depends_on_version else _describe_rejection(warnings)
         warnings = _drop_distracting_warnings(warnings)
     else:
         headline = " ".join(verdicts)
@@ -266,7 +268,7 @@ def _format_recovery_table(recovery_times_ms: dict[int, dict[int, int]]) -> Iter
         yield f"token_coefficient {coefficient}".ljust(_LABEL_WIDTH) + "".join(f" {time:>5}" for time in times)
     all_times_ms = [time_ms for times_ms in recovery_times_ms.values() for time_ms in times_ms.values()]
     if max(all_times_ms, default=0) >= WATCHDOG_MS:
-        yield f"At {WATCHDOG_MS // 1000} s or more, nodes with active HA are fenced before the cluster recovers."
+        yield f"Above {HA_LIMIT_MS // 1000} s, nodes with active HA can be fenced before the cluster recovers."
 
 
 def _format_overview(conf: CorosyncConf) -> Iterator[str]:

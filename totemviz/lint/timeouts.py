@@ -7,13 +7,19 @@ from typing import NamedTuple
 from totemviz.lint.conf_queries import is_proxmox
 from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
 from totemviz.protocols.corosync.conf_parser import ConfEntry
+from totemviz.protocols.corosync.knet_pings import read_ping_settings
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.protocols.totem.config import TOTEM_KEYS, TotemConfig, Transport
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 """How long a node with active HA resources can fail to renew its lock before it is fenced."""
 
-DEFAULT_PONG_COUNT = 2
+# The limits for the sum of the token and consensus timeouts in the Proxmox VE manual (`pvecm.adoc`). Above them, it
+# suggests, recommends, and strongly recommends shorter timeouts.
+SUGGESTED_LIMIT_MS = 30_000
+RECOMMENDED_LIMIT_MS = 40_000
+HA_LIMIT_MS = 45_000
+
 _RECOVERY_NODE_COUNTS = range(3, 33)
 _OVERFLOW_NOTE = ", which overflows"
 """The note for a timeout that is shorter than its formula says, because of an integer overflow in corosync."""
@@ -30,8 +36,9 @@ class Timeout(NamedTuple):
 
 
 def allows_second_attempt(token_ms: int, consensus_ms: int) -> bool:
-    """Return whether a new membership forms before the watchdog expires, even after one more token timeout."""
-    return 2 * token_ms + consensus_ms < WATCHDOG_MS
+    """Return whether a new membership forms safely before the watchdog expires, even after one more token timeout."""
+    removal_ms = token_ms + consensus_ms
+    return removal_ms <= HA_LIMIT_MS and removal_ms + token_ms < WATCHDOG_MS
 
 
 def list_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
@@ -89,13 +96,11 @@ def _iter_link_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
     token_ms = conf.totem.token_ms
     for link in conf.links:
         name = f"link {link} is down after"
-        # A value of 0, which can also be written as 00 or +0, selects the default.
-        entries = {entry.key: entry for entry in conf.get_interface_section(link).entries if entry.value.strip("+0")}
-        pongs = int(entries["knet_pong_count"].value) if "knet_pong_count" in entries else DEFAULT_PONG_COUNT
-        if entry := entries.get("knet_ping_timeout"):
-            yield Timeout(name, int(entry.value), f"as set (line {entry.line})")
+        pings = read_ping_settings(conf.get_interface_section(link), token_ms)
+        if pings.timeout_entry is None:
+            yield Timeout(name, pings.timeout_ms, f"{token_ms} / {pings.pong_count}")
         else:
-            yield Timeout(name, token_ms // pongs, f"{token_ms} / {pongs}")
+            yield Timeout(name, pings.timeout_ms, f"as set (line {pings.timeout_entry.line})")
 
 
 def calculate_recovery_times_ms(conf: CorosyncConf, coefficient_ms: int) -> dict[int, int]:

@@ -25,6 +25,7 @@ from totemviz.filetypes.detection import CONF_SECTION, FileType, detect_file_typ
 from totemviz.filetypes.encodings import refuse_wrong_encoding
 from totemviz.filetypes.small_text import MAX_SMALL_FILE_BYTES
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.conf_versions import require_current_version
 from totemviz.recording.inputs import Inputs
 
 _RECORDING_TYPES = (FileType.CAPTURE, FileType.RUN, FileType.LOG)
@@ -191,7 +192,7 @@ def load_conf(name: str | Path) -> CorosyncConf:
     with InputOpener() as opener:
         conf = opener.open_inputs([], conf=str(name)).conf
     assert conf is not None
-    return conf
+    return require_current_version(conf)
 
 
 def _iter_members(archive: InputSource) -> Iterator[tuple[str, int, IO[bytes]]]:

@@ -62,8 +62,8 @@ class Inputs:
 
     @cached_property
     def conf_texts(self) -> dict[InputSource, str]:
-        """The text of each corosync.conf."""
-        return {source: read_small_text(source, errors="replace") for source in self.sources[FileType.CONF]}
+        """The text of each corosync.conf, with surrogate escapes for bytes that aren't valid UTF-8."""
+        return {source: read_small_text(source, errors="surrogateescape") for source in self.sources[FileType.CONF]}
 
     @cached_property
     def conf(self) -> CorosyncConf | None:

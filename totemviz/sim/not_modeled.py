@@ -11,6 +11,7 @@ from fnmatch import fnmatchcase
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.protocols.corosync.conf_parser import ConfSection, format_tree, parse_tree
 from totemviz.protocols.corosync.conf_schema import CONF_SCHEMA
+from totemviz.protocols.corosync.conf_versions import find_version_errors
 from totemviz.protocols.corosync.votequorum_options import BOOLEAN_OPTIONS
 from totemviz.protocols.ha import file_formats
 from totemviz.protocols.pmxcfs.corosync_conf import COROSYNC_CONF
@@ -134,6 +135,8 @@ def iter_ignored_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
     yield from iter_address_changes(old, new)
     if old.links != new.links:
         yield "adding or removing a link"
+    if find_version_errors(new) and not find_version_errors(old):
+        yield "a corosync.conf that only older versions of corosync start with"
 
     old_names = {node.nodeid: node.name for node in old.nodes}
     for node in new.nodes:

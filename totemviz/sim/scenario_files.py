@@ -12,6 +12,8 @@ from totemviz.fileio.input_streams import InputSource, decode_text
 from totemviz.fileio.strict_toml import escape_long_keys, find_line_number
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
+from totemviz.protocols.corosync.conf_parser import replace_invalid_bytes
+from totemviz.protocols.corosync.conf_versions import require_current_version
 from totemviz.protocols.pmxcfs.database import DatabaseError
 from totemviz.protocols.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.sim.interventions import AnyIntervention
@@ -61,10 +63,12 @@ def _embed_attachments(scenario: Scenario, path: Path, text: str) -> Scenario:
     key = ["cluster", "conf"]  # Error messages point to this key's line.
     try:
         if cluster.conf:
-            content = decode_text(read_attachment(path.parent, cluster.conf, MAX_ATTACHED_CONF_BYTES))
+            content = decode_text(
+                read_attachment(path.parent, cluster.conf, MAX_ATTACHED_CONF_BYTES), "surrogateescape"
+            )
             # Parse the file now, so that an error names the file.
-            parse(content, str(path.parent / cluster.conf))
-            cluster = msgspec.structs.replace(cluster, conf="", conf_text=content)
+            require_current_version(parse(content, str(path.parent / cluster.conf)))
+            cluster = msgspec.structs.replace(cluster, conf="", conf_text=replace_invalid_bytes(content))
         key = ["start", "database"]
         if name := start.database:
             from totemviz.sim.host.initial_database import compress_database  # noqa: PLC0415 - SQLite is slow to import
@@ -73,6 +77,9 @@ def _embed_attachments(scenario: Scenario, path: Path, text: str) -> Scenario:
             has_wal = (path.parent / f"{name}-wal").exists()
             wal = read_attachment(path.parent, f"{name}-wal", MAX_DATABASE_BYTES) if has_wal else b""
             start = msgspec.structs.replace(start, database="", database_compressed=compress_database(database, wal))
+    except UnicodeDecodeError:
+        message = f"{cluster.conf} is damaged; save it with UTF-8 encoding"
+        raise ScenarioError(f"{path}:{find_line_number(text, key)}: {message}") from None
     except AttachmentError as error:
         raise ScenarioError(f"{path}:{find_line_number(text, key)}: {error}") from None
     except (DatabaseError, DuplicateVmidError) as error:

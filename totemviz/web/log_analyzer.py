@@ -19,6 +19,8 @@ from totemviz.explain.report import build_explain_report
 from totemviz.filetypes.detection import FileType
 from totemviz.lint.report import lint_inputs
 from totemviz.protocols.corosync.conf import ConfError, parse
+from totemviz.protocols.corosync.conf_parser import replace_invalid_bytes
+from totemviz.protocols.corosync.conf_versions import require_current_version
 from totemviz.recording.capture_problems import MissingKeyError
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.inputs import Inputs
@@ -122,9 +124,9 @@ def _iter_bad_lines(inputs: Inputs) -> Iterator[str]:
     """Yield the line at which corosync would reject each file, with its place."""
     for source, text in inputs.conf_texts.items():
         try:
-            parse(text, source.name)
+            require_current_version(parse(text, source.name))
         except ConfError as error:
-            line = "".join(text.split("\n")[error.line - 1 : error.line])
+            line = "".join(replace_invalid_bytes(text).split("\n")[error.line - 1 : error.line])
             yield f"{source.name}, line {error.line}: {escape_controls(line.strip())[:MAX_QUOTED_CHARS]}"
 
 

@@ -3,7 +3,7 @@
 `conf_schema` defines the valid keys of each section. An unknown key produces a warning, because corosync stores it but
 never reads it. Anything that corosync rejects raises a `ConfError` with the file, the line, and a suggested fix. The
 checks follow `coroparse.c: main_config_parser_cb` and `totemconfig.c: totem_config_validate`. The `quorum` section is
-read in `votequorum_options`.
+read in `votequorum_options`. The errors that depend on the version of corosync are in `conf_versions`.
 
 Anything that depends on the host isn't checked, such as name resolution, key files, users, and groups.
 """
@@ -28,6 +28,8 @@ from totemviz.protocols.corosync.conf_parser import (
     fix_common_typos,
     format_tree,
     parse_tree,
+    replace_invalid_bytes,
+    warn_about_byte_a0,
 )
 from totemviz.protocols.corosync.conf_schema import (
     ALLOWED_KEYS,
@@ -45,6 +47,10 @@ __all__ = ["CONF_SCHEMA", "ConfError", "CorosyncConf", "NodeConf", "QuorumOption
 
 KNET_NODEID_MAX = 65535
 _MAX_CORRECTIONS = 200  # Each correction parses the file again.
+IGNORED_CIPHER_NAMES = {"aes-256-cbc": "aes256", "aes-192-cbc": "aes192", "aes-128-cbc": "aes128"}
+"""The usual name of each cipher that corosync's parser accepts, but that `totemconfig.c: totem_get_crypto` skips."""
+_SECTIONS_WITH_OWN_PARSER = ("nodelist.node", "totem.interface", "logging.logger_subsys")
+"""Before corosync 3.1.10, the end of a subsection counted as the end of these sections."""
 IP_VERSIONS = {"ipv4": 4, "ipv6": 6}
 _OUT_OF_RANGE_RING_KEY = re.compile(r"ring([89]|[1-9][0-9]{1,8})_addr\Z")
 _TIE_BREAKER = re.compile(r"lowest|highest|[1-9][0-9]{0,9}")
@@ -182,7 +188,7 @@ def parse(text: str, path: str, errors: list[ConfError] | None = None) -> Corosy
     """Parse and validate the text of a corosync.conf.
 
     Args:
-        text: The content of the file.
+        text: The content of the file, with surrogate escapes for bytes that aren't valid UTF-8.
         path: The file name to use in messages.
         errors: If given, recoverable errors are appended to this list and parsing continues.
 
@@ -190,7 +196,7 @@ def parse(text: str, path: str, errors: list[ConfError] | None = None) -> Corosy
         ConfError: Corosync would reject the file.
     """
     try:
-        return _ConfValidator(parse_tree(text, path, errors), path, errors).read()
+        return _ConfValidator(parse_tree(text, path, errors), path, errors).read(text)
     except ConfError as error:
         typo_hint = describe_common_typo(_get_line(text, error.line))
         if not typo_hint:
@@ -220,7 +226,7 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
             corrected = correct_keyword_in_line(fix_common_typos(_get_line(text, error.line)))
             if isinstance(error, StrayLineError):
                 corrected = ""
-            if lines[error.line - 1] == corrected or len(corrected_errors) >= _MAX_CORRECTIONS:
+            if replace_invalid_bytes(lines[error.line - 1]) == corrected or len(corrected_errors) >= _MAX_CORRECTIONS:
                 all_errors = [*corrected_errors, *errors, error]
                 raise all_errors[0] from None
             corrected_errors.append(error)
@@ -230,7 +236,7 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
 
 def _get_line(text: str, number: int) -> str:
     """Return a line of the file, truncated to a length at which it can be examined quickly."""
-    return text.split("\n")[number - 1][: 2 * LINE_BYTES_MAX]
+    return replace_invalid_bytes(text.split("\n")[number - 1][: 2 * LINE_BYTES_MAX])
 
 
 def dump(conf: CorosyncConf) -> str:
@@ -247,7 +253,8 @@ class _ConfValidator:
         self.errors = ErrorCollector(path, errors)
         self.totem = tree.merged("totem")
 
-    def read(self) -> CorosyncConf:
+    def read(self, text: str) -> CorosyncConf:
+        self.errors.warnings += warn_about_byte_a0(text, self.path)
         for entry in self.tree.entries:
             self.errors.warn(entry, f"key {entry.key} is outside a section, so corosync ignores it")
         self._check_subsections(self.tree, "")
@@ -301,7 +308,9 @@ class _ConfValidator:
             if child_path in CONF_SCHEMA or child_path in ALLOWED_KEYS:
                 self._check_values(child, child_path)
             elif not child_path.startswith(UNCHECKED_SECTIONS):
-                self.errors.warn(child, f"unknown section {child_path}; corosync ignores it")
+                depends_on_version = path in _SECTIONS_WITH_OWN_PARSER and child.name != "member"
+                caveat = ", but versions before 3.1.10 can misread it" if depends_on_version else ""
+                self.errors.warn(child, f"unknown section {child_path}; corosync ignores it{caveat}")
 
     def _check_entry(self, entry: ConfEntry, path: str) -> None:
         rules = CONF_SCHEMA.get(path, {})
@@ -535,7 +544,10 @@ class _ConfValidator:
         """Validate the encryption settings, and return whether traffic is encrypted."""
         totem = self.totem
         secauth = totem.get_text("secauth") == "on"
-        cipher = totem.get_text("crypto_cipher", "aes256" if secauth else "none")
+        default_cipher = "aes256" if secauth else "none"
+        cipher = totem.get_text("crypto_cipher", default_cipher)
+        if cipher in IGNORED_CIPHER_NAMES:
+            cipher = default_cipher
         digest = totem.get_text("crypto_hash", "sha256" if secauth else "none")
         location = totem.get("crypto_cipher") or totem.get("crypto_hash") or totem.get("secauth")
         if cipher != "none" and digest == "none":

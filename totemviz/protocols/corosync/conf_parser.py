@@ -22,6 +22,10 @@ PATH_BYTES_MAX = 254
 NO_LINE = 0
 """The line number of something that isn't on a line of the file, such as an entry that was added by code."""
 
+_BYTE_A0 = "\udca0"
+"""The surrogate escape for the no-break space of Latin-1. In UTF-8, that space has a second byte, which is an error."""
+_SURROGATE = re.compile(r"[\ud800-\udfff]")
+
 # Common mistakes in pasted text.
 _INVISIBLE_CHARACTER = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
 _COMMENT = re.compile(r"[ \t]+#|[ \t]+//|\A//[ \t]")
@@ -235,8 +239,7 @@ def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> C
     """
     if not text.strip():
         raise ConfError(path, 1, "the file is empty; copy it again from a node that has the whole file")
-    # Some callers pass text with surrogate escapes for bytes that aren't valid UTF-8.
-    lines = text.encode(errors="replace").decode().split("\n")
+    lines = replace_invalid_bytes(text).split("\n")
     stack = [_OpenSection("", 1, "")]
     for number, raw in enumerate(lines, 1):
         is_outside_sections = len(stack) == 1 and "{" not in raw and "}" not in raw
@@ -260,6 +263,23 @@ def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> C
             path, len(lines), f"missing closing brace of {unclosed.path} (opened in line {unclosed.line}); add '}}'"
         )
     return stack[0].close()
+
+
+def replace_invalid_bytes(text: str) -> str:
+    """Return the text of a corosync.conf without the surrogate escapes of the bytes that aren't valid UTF-8.
+
+    The byte 0xA0 becomes a space (`coroparse.c: remove_whitespace`), and any other becomes the replacement character.
+    """
+    return _SURROGATE.sub("\N{REPLACEMENT CHARACTER}", text.replace(_BYTE_A0, " "))
+
+
+def warn_about_byte_a0(text: str, path: str) -> list[ConfWarning]:
+    """Return a warning for the first line with the byte 0xA0 outside a comment, or an empty list if there is none."""
+    for number, line in enumerate(text.split("\n"), 1):
+        if _BYTE_A0 in line and not line.lstrip(WHITESPACE).startswith("#"):
+            problem = "the byte 0xA0 (a no-break space) counts as whitespace only as of corosync 3.1.8"
+            return [ConfWarning(path, number, f"{problem}; use ordinary spaces throughout the file")]
+    return []
 
 
 def describe_common_typo(value: str) -> str:

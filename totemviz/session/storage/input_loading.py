@@ -7,6 +7,7 @@ from totemviz.explain.incidents import RecordedIncidents
 from totemviz.explain.report import build_explain_report
 from totemviz.filetypes.detection import FileType
 from totemviz.model.steps.layers import Picture
+from totemviz.protocols.corosync.conf_versions import require_current_version
 from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.inputs import Inputs
 from totemviz.session.capture_preview import CapturePreviewSession, read_to_first_problem
@@ -28,7 +29,7 @@ def open_session(inputs: Inputs, *, load_fully: bool = False) -> Session:
     """
     match inputs.primary_type:
         case FileType.CONF if inputs.conf is not None:
-            return restore_session(make_default_scenario(inputs.conf), inputs.conf)
+            return restore_session(make_default_scenario(inputs.conf), require_current_version(inputs.conf))
         case FileType.SCENARIO | FileType.LESSON | FileType.DIAL:  # The loader rejects all but a scenario.
             source = inputs.sources[inputs.primary_type][0]
             opened = open_scenario_file(source)
