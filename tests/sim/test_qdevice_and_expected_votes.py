@@ -2,9 +2,10 @@
 
 import pytest
 
-from totemviz.events.events import NodeFenced, ToolAnswered
+from totemviz.events.events import DatagramSent, NodeFenced, ToolAnswered
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
 from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.corosync.wire import QdeviceExtraInfo
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -133,3 +134,11 @@ def test_pvecm_expected_has_no_effect_if_the_value_is_unchanged() -> None:
     world = run_conf(make_conf(3), 4)
     reasons = [do.SetExpectedVotes(node=1, votes=votes).explain_no_effect(world) for votes in (2, 3, 4)]
     assert reasons == [None, NoEffect("the expected votes are already set to 3"), None]
+
+
+@pytest.mark.parametrize(("fault", "count"), [("restart_service process=corosync", 1), ("kill process=corosync", 0)])
+def test_qdevice_unregisters_only_before_a_clean_stop(fault: str, count: int) -> None:
+    world = run_faults(3.5, f"{fault} node=2 at=3s", nodes=2, qdevice=True)
+    extra_info = QdeviceExtraInfo(2, b"").encode()
+    assert sum(extra_info in body.data for _, body in find_events(world.timeline, DatagramSent)) == count
+    assert all(body.quorate for _, body in find_events(world.timeline, QuorumChanged, 1, after_s=3))

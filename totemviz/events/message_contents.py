@@ -57,6 +57,7 @@ class Purpose(StrEnum):
     BARRIER = auto()
     VOTES = auto()
     QDEVICE = auto()
+    QDEVICE_DATA = auto()
     CONFIG_VERSION = auto()
     RELOAD = auto()
     SHUTDOWN = auto()
@@ -130,6 +131,7 @@ _SERVICE_PURPOSES: dict[type, Purpose] = {
     services.NodeInfoMessage: Purpose.VOTES,
     services.VotequorumReconfigure: Purpose.VOTES,
     services.QdeviceRegister: Purpose.QDEVICE,
+    services.QdeviceExtraInfo: Purpose.QDEVICE_DATA,
     services.CmapMcast: Purpose.CONFIG_VERSION,
     services.ReloadConfig: Purpose.RELOAD,
     services.CryptoReconfig: Purpose.RELOAD,

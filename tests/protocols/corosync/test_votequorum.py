@@ -9,10 +9,10 @@ from tests.protocols.corosync.bus import CorosyncBus
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
 from totemviz.protocols.corosync.effects import CpgError, QuorumChanged
 from totemviz.protocols.corosync.quorum import format_member_list
-from totemviz.protocols.corosync.vote_table import compute_majority
+from totemviz.protocols.corosync.vote_table import NodeFlag, compute_majority
 from totemviz.protocols.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
 from totemviz.protocols.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
-from totemviz.protocols.corosync.wire import NodeInfoMessage, QdeviceRegister, decode_message
+from totemviz.protocols.corosync.wire import NodeInfoMessage, QdeviceExtraInfo, QdeviceRegister, decode_message
 from totemviz.protocols.totem.effects import SetTimer
 from totemviz.recording.input_files import load_conf
 
@@ -231,6 +231,25 @@ def test_node_that_only_learned_the_name_of_the_qdevice_is_not_registered() -> N
     bus.form_and_sync(2)
     device = bus.daemons[2].votequorum.device
     assert (device.name, device.registered) == ("Qdevice", False)
+
+
+def test_unregistering_clears_the_extra_info_and_then_the_flags() -> None:
+    bus = cluster_with_qdevice([1, 1])
+    bus.rings[1].submitted.clear()
+    assert call_votequorum(bus, 1, lambda votequorum: votequorum.device.unregister()) is CpgError.OK
+    bus.rotate(1, 2)
+    extra, info, registration = (decode_message(message)[1] for message in bus.rings[1].submitted)
+    assert extra.encode().hex() == "0400050000000000" + "1800000000000000" + "01000000" + "00000000"
+    assert (info.flags & ~NodeFlag.FIRST, registration.operation) == (NodeFlag.QUORATE, 0)
+    assert [bus.daemons[node].votequorum.total_votes for node in (1, 2)] == [2, 3]
+    assert call_votequorum(bus, 1, lambda votequorum: votequorum.device.unregister()) is CpgError.NOT_EXIST
+
+
+def test_extra_info_sets_and_clears_the_flag_of_its_sender() -> None:
+    votequorum = cluster_with_qdevice([1, 1]).daemons[1].votequorum
+    for extra_info, flag in ((b"data", 256), (b"", 0)):
+        votequorum.deliver(2, QdeviceExtraInfo(2, extra_info), 0)
+        assert votequorum.table.find(2).flags & NodeFlag.QDEVICE_EXTRA_INFO_SET == flag
 
 
 def test_unregistered_qdevice_can_register_but_not_poll() -> None:

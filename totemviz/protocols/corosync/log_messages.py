@@ -30,7 +30,7 @@ FLAG_NAMES = [
     "QdeviceCastVote",
     "QdeviceMasterWins",
 ]
-"""The name that corosync logs for each member of `vote_table.NodeFlag`, in order."""
+"""The name that corosync logs for each member of `vote_table.NodeFlag`, in order. It doesn't log the last one."""
 SERVICES_WITHOUT_IPC = ("pload", "mon", "wd")
 LOADED_BEFORE_QUORUM = ("cmap", "cfg", "cpg", "pload", "mon", "wd")
 UNLOAD_ORDER = ("votequorum", "cmap", "cfg", "cpg", "quorum", "pload", "mon", "wd")

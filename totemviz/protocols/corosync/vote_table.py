@@ -20,6 +20,7 @@ class NodeFlag(IntFlag):
         QDEVICE_ALIVE: corosync-qdevice polls in time.
         QDEVICE_CAST_VOTE: The QDevice votes for the node.
         QDEVICE_MASTER_WINS: The QDevice's `master_wins` option is on. The simulator never sets this bit.
+        QDEVICE_EXTRA_INFO_SET: The node's QDevice daemon has shared extra data, which corosync-qdevice never does.
     """
 
     QUORATE = 1
@@ -30,6 +31,7 @@ class NodeFlag(IntFlag):
     QDEVICE_ALIVE = 32
     QDEVICE_CAST_VOTE = 64
     QDEVICE_MASTER_WINS = 128
+    QDEVICE_EXTRA_INFO_SET = 256
 
 
 class VoteNodeState(IntEnum):

@@ -246,7 +246,7 @@ class Votequorum(ServiceEngine):
     def deliver(self, source: int, message: wire.ServiceMessage, seq: int) -> None:
         """Handle a votequorum message that the ring has delivered from the node with the ID `source`.
 
-        The message announces a node's votes, changes a setting, or registers a QDevice. The quorum is recalculated if
+        The message announces a node's votes, changes a setting, or concerns the QDevice. The quorum is recalculated if
         necessary. `seq` is unused.
         """
         if isinstance(message, wire.NodeInfoMessage):
@@ -258,6 +258,8 @@ class Votequorum(ServiceEngine):
             self.device.deliver_registration(source, message)
             if not is_known:
                 self._request_qdevice_vote()
+        elif isinstance(message, wire.QdeviceExtraInfo) and (node := self.table.find(source)):
+            node.set_flag(NodeFlag.QDEVICE_EXTRA_INFO_SET, bool(message.extra_info))
 
     def _deliver_nodeinfo(self, source: int, info: wire.NodeInfoMessage) -> None:
         self._log(f"got nodeinfo message from cluster node {source}")
@@ -436,5 +438,6 @@ class Votequorum(ServiceEngine):
         self._log(f"Sending quorum callback, quorate = {self.quorate:d}")
 
     def _log_flags(self, flags: int) -> None:
-        labels = (f"{name}: {'Yes' if flags & flag else 'No'}" for name, flag in zip(FLAG_NAMES, NodeFlag, strict=True))
+        logged_flags = zip(FLAG_NAMES, NodeFlag, strict=False)
+        labels = (f"{name}: {'Yes' if flags & flag else 'No'}" for name, flag in logged_flags)
         self._log(f"flags: {' '.join(labels)}")

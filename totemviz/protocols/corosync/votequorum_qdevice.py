@@ -12,7 +12,7 @@ from totemviz.protocols.corosync.conf import QuorumOptions
 from totemviz.protocols.corosync.core_api import CoreApi
 from totemviz.protocols.corosync.effects import CpgError
 from totemviz.protocols.corosync.vote_table import NodeFlag, VoteNode, VoteTable
-from totemviz.protocols.corosync.wire import QdeviceRegister
+from totemviz.protocols.corosync.wire import QdeviceExtraInfo, QdeviceRegister
 from totemviz.protocols.totem.effects import LogLevel
 
 QDEVICE_TIMER = "qdevice"
@@ -23,12 +23,20 @@ NAME_SIZE = 255
 _UNREGISTER = 0
 _REGISTER = 1
 
+_QDEVICE_FLAGS = (
+    NodeFlag.QDEVICE_REGISTERED
+    | NodeFlag.QDEVICE_ALIVE
+    | NodeFlag.QDEVICE_CAST_VOTE
+    | NodeFlag.QDEVICE_MASTER_WINS
+    | NodeFlag.QDEVICE_EXTRA_INFO_SET
+)
+
 
 class QdeviceState:
     """Votequorum's record of the local corosync-qdevice: whether it is registered, alive, and voting for this node.
 
-    `Votequorum` creates it as its `device` attribute. corosync-qdevice calls `register` once, and then `poll`
-    regularly. The daemon calls `expire` when `QDEVICE_TIMER` expires.
+    `Votequorum` creates it as its `device` attribute. corosync-qdevice calls `register` once, `poll` regularly, and
+    `unregister` before it exits. The daemon calls `expire` when `QDEVICE_TIMER` expires.
 
     Args:
         core: The daemon, which provides multicasts, timers, and the log.
@@ -66,7 +74,24 @@ class QdeviceState:
         """
         if not self.registered:
             self._has_requested_registration = True
-            self._send_registration(name)
+            self._send_registration(_REGISTER, name)
+        return CpgError.OK
+
+    def unregister(self) -> CpgError:
+        """Withdraw the local corosync-qdevice and its vote, and tell all members.
+
+        Returns:
+            NOT_EXIST if the QDevice isn't registered, and otherwise OK.
+        """
+        if not self.registered:
+            return CpgError.NOT_EXIST
+        self._core.cancel_timer(QDEVICE_TIMER)
+        self.waiting_for_poll = False
+        self._has_requested_registration = False
+        self._us.flags &= ~_QDEVICE_FLAGS
+        self._core.multicast(QdeviceExtraInfo(self._us.nodeid, b"").encode())
+        self._send_nodeinfo(self._us)
+        self._send_registration(_UNREGISTER, self.name)
         return CpgError.OK
 
     def poll(self, cast_vote: bool) -> CpgError:
@@ -101,7 +126,7 @@ class QdeviceState:
     def send_name(self) -> None:
         """Multicast the name of the QDevice, if it is known, so that new members learn it."""
         if self.name:
-            self._send_registration(self.name)
+            self._send_registration(_REGISTER, self.name)
 
     def expire(self) -> None:
         """Mark the QDevice as lost and withdraw its vote, because it didn't poll in time (`qdevice_timer_fn`).
@@ -138,9 +163,9 @@ class QdeviceState:
             self._send_nodeinfo(self._table.qdevice)
             self._send_nodeinfo(self._us)
 
-    def _send_registration(self, name: str) -> None:
+    def _send_registration(self, operation: int, name: str) -> None:
         field = name.encode("ascii", "replace")[: NAME_SIZE - 1].ljust(NAME_SIZE, b"\0")
-        self._core.multicast(QdeviceRegister(_REGISTER, field).encode())
+        self._core.multicast(QdeviceRegister(operation, field).encode())
 
     def _log(self, text: str) -> None:
         self._core.log(LogLevel.DEBUG, "VOTEQ", text)

@@ -1,4 +1,4 @@
-"""The wire format of the service messages of corosync 3.1.
+"""The wire format of the service messages of corosync 3.
 
 A totempg message consists of a group address and a body. Group `a` carries the messages of the service engines, and
 group `sync` carries those of the sync service. `decode` converts a body to a struct, and the struct's `encode` method
@@ -363,6 +363,30 @@ class QdeviceRegister(KnownServiceMessage, frozen=True, tag="qdevice_reg"):
     layout = _make_layout("I255s5x")
 
 
+class QdeviceExtraInfo(KnownServiceMessage, frozen=True, tag="qdevice_extra_info"):
+    """A votequorum message with data that the QDevice daemon on `nodeid` shares with those on the other nodes.
+
+    Corosync doesn't interpret `extra_info`. An empty value removes the node's data. The message is new in 3.2.0.
+    """
+
+    nodeid: int
+    extra_info: bytes
+
+    message_id = make_message_id(VOTEQUORUM, 4)
+    layout = _make_layout("II")
+
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
+        return self.nodeid, len(self.extra_info)
+
+    def _tail(self) -> bytes:
+        return self.extra_info
+
+    @classmethod
+    def from_fields(cls, rest: bytes, nodeid: int, size: int) -> Self:
+        _check_sizes(size == len(rest))
+        return cls(nodeid, rest)
+
+
 # cmap and cfg
 
 
@@ -462,7 +486,7 @@ _SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownServiceMessage]] = {
     kind.message_id: kind
     for kind in (
         *(ProcJoin, ProcLeave, JoinList, CpgMcast, DownList, CpgPartialMcast),
-        *(NodeInfoMessage, VotequorumReconfigure, QdeviceRegister),
+        *(NodeInfoMessage, VotequorumReconfigure, QdeviceRegister, QdeviceExtraInfo),
         *(CmapMcast, ShutdownMessage, ReloadConfig, CryptoReconfig),
     )
 }

@@ -217,6 +217,7 @@ local SERVICES = { -- the name and description of each message, by service and f
   [0x20006] = {"partial_mcast", "sends a fragment of a large message to %s"},
   [0x50000] = {"nodeinfo", "sends its votes"}, [0x50001] = {"reconfigure", "changes votes"},
   [0x50002] = {"qdevice_reg", "registers or unregisters a QDevice"},
+  [0x50004] = {"qdevice_extra_info", "updates the extra data of its QDevice"},
 }
 local SYNC = {
   [0] = {"barrier", "has completed this synchronization step"}, {"service_build", "lists the services to synchronize"},

@@ -32,6 +32,8 @@ from totemviz.units import MS, SECOND
 
 QDEVICE_NAME = "Qdevice"
 QDEVICE_PROCESS = "corosync-qdevice"
+QDEVICE_EXIT_NS = 10 * MS
+"""The assumed time from the daemon's last request until systemd has seen it exit."""
 RETRY_NS = SECOND
 """How long the daemon waits before it retries a request that corosync has rejected or blocked."""
 
@@ -279,6 +281,16 @@ class QdeviceDaemon:
             started = ProcessStarted(QDEVICE_PROCESS, self._processes.next_pid())
             self._register(self._processes.record(cause, started))
             self._poll_regularly()
+
+    def shut_down(self, cause: EventId) -> None:
+        """Unregister from votequorum and stop, as on SIGTERM. Call this on the thread of a running corosync."""
+        processes = self._processes
+        assert processes.daemon is not None
+        _, outputs = processes.daemon.call_votequorum(
+            processes.now_ns, lambda votequorum: votequorum.device.unregister()
+        )
+        processes.execute_effects(COROSYNC, outputs, cause)
+        self.stop(cause)
 
     def stop(self, cause: EventId) -> None:
         """Stop the daemon. QNetd is notified unless the node has lost power."""
