@@ -15,6 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from tests.paths import ROOT
+from tests.sim.older_knet import without_early_link_up
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import HostLinkChanged
@@ -62,6 +63,7 @@ def read_real_row(nodes: int, percent: int) -> Figures:
     return combine([Figures(int(run["links_down"]), int(run["no_quorum_s"])) for run in matching])
 
 
+@without_early_link_up()
 def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
     """Simulate one run as `run --headless` does. The memory is the peak of this process."""
     faults = (f"loss percent={percent} at={LOSS_START_S}s", f"loss percent=0 at={LOSS_END_S}s")

@@ -17,6 +17,7 @@ import msgspec
 
 from tests.ha import recorded
 from tests.paths import ROOT
+from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.pmxcfs.linux_errno import Errno
@@ -65,6 +66,7 @@ class Row(NamedTuple):
 
 
 @cache
+@without_early_link_up()
 def simulate(name: str, seed: int = 1) -> World:
     """Run the scenario of a recording to its end. The result is cached."""
     scenario, conf = load_scenario(RECORDINGS / name / "scenario.toml")
@@ -278,9 +280,9 @@ def compare_packet_loss() -> Iterator[Row]:
 def compare_short_pauses() -> Iterator[Row]:
     for duration_s, real_count, allowed in ((1, 1, (0.1, 0.7)), (2, 3, (1, 1)), (2.5, 3, (1, 1))):
         pauses = [PauseProcess(at=seconds(at_s), node=3, duration=seconds(duration_s)) for at_s in PAUSE_STARTS_S]
-        count = sum(
-            bool(find_events(run_cluster(10, pause).timeline, MembershipInstalled, after_s=3)) for pause in pauses
-        )
+        with without_early_link_up():
+            worlds = [run_cluster(10, pause) for pause in pauses]
+        count = sum(bool(find_events(world.timeline, MembershipInstalled, after_s=3)) for world in worlds)
         event = f"Pauses of {duration_s} s that cause a new membership"
         simulated = f"{count} of {len(pauses)}"
         yield Row(event, f"{real_count} of 3", simulated, "", count / len(pauses), allowed)

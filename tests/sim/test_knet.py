@@ -1,7 +1,11 @@
 """Tests for knet's link state and the boot order. The expected times come from `lessons/recordings`."""
 
-import pytest
+from pathlib import Path
 
+import pytest
+from msgspec.structs import replace
+
+from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.corosync.conf import parse
@@ -10,6 +14,7 @@ from totemviz.protocols.totem.effects import Log, MembershipInstalled
 from totemviz.sim import interventions as do
 from totemviz.sim.net.heartbeat import PingTimers, compute_ping_timers
 from totemviz.sim.scenario import NetworkSpec, generate_proxmox_conf
+from totemviz.sim.scenario_files import load_scenario
 from totemviz.sim.world import World
 from totemviz.units import MS
 
@@ -64,6 +69,33 @@ def test_link_to_a_killed_corosync_goes_down_sooner_than_to_a_host_that_is_off()
     assert off - killed == pytest.approx(0.6), "the ICMP error counts at the next check, and the timeout a ping later"
 
 
+@pytest.mark.parametrize(("seed", "is_early"), [(1, False), (2, True)])
+def test_link_comes_up_at_the_third_pong_or_with_data(seed: int, is_early: bool) -> None:
+    """In eight real outages with knet 1.36, the last end was up after 1.7 to 2.3 s. In five, data brought it up."""
+    scenario, conf = load_scenario(Path(__file__).with_name("data") / "link-down-5s.toml")
+    world = World(replace(scenario, seed=seed), conf)
+    world.run_until(seconds(29))
+    logs = {(event.node, body.text) for event, body in find_events(world.timeline, Log, after_s=25)}
+    early_count = 0
+    for peer in (1, 2):
+        ends = [(list_link_changes(world, node, host)[-1], node, host) for node, host in ((peer, 3), (3, peer))]
+        ((first_change, first_s), *first), ((last_change, last_s), *last) = sorted(ends)
+        assert first_change == last_change == "up"
+        assert 1.6 <= first_s - 25 <= last_s - 25 <= 2.41
+        assert (first[0], f"rx: host: {first[1]} link: 0 is up") in logs, "the first end needs three pongs"
+        assert (last[0], f"link: Resetting MTU for link 0 because host {last[1]} joined") in logs
+        early_count += (last[0], f"rx: host: {last[1]} link: 0 is up") not in logs
+    assert bool(early_count) is is_early
+
+
+def test_one_pong_is_enough_if_the_peer_keeps_sending() -> None:
+    world = run_cluster(30, do.SetPacketLoss(at=seconds(3), target=3, percent=8))
+    changes = [list_link_changes(world, *link) for link in ((1, 3), (3, 1), (2, 3), (3, 2))]
+    outages = [outage for link in changes for outage in zip(link[::2], link[1::2], strict=False)]
+    assert 0 < min(up_s - down_s for (_, down_s), (_, up_s) in outages) < 0.8
+
+
+@without_early_link_up()
 def test_packet_loss_takes_links_down() -> None:
     world = run_cluster(30, do.SetPacketLoss(at=seconds(3), target=3, percent=8))
     changes = [list_link_changes(world, *link) for link in ((1, 3), (3, 1), (2, 3), (3, 2))]
@@ -75,6 +107,7 @@ def test_packet_loss_takes_links_down() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_monitoring", [True, False])
+@without_early_link_up()
 def test_paused_node_keeps_quorum_because_knet_discards_the_old_joins(has_monitoring: bool) -> None:
     pause = do.PauseProcess(at=seconds(3), node=3, duration=seconds(12))
     world = run_cluster(18, pause, network=NetworkSpec(link_monitoring=has_monitoring))

@@ -2,7 +2,8 @@
 
 As in knet's log, a host is the peer at the other end of a node's link. Each corosync monitors every link to every host
 separately (see `heartbeat`). It sends over the best link that it considers to be up, even if that link has failed in
-the meantime. While no link to a host is up, knet sends nothing to that host and discards the packets from it.
+the meantime. While no link to a host is up, knet sends nothing to that host. It also discards the packets from that
+host until a link has answered a ping.
 
 At the start of a run, all links are already up, so that the cluster forms within milliseconds. A corosync that starts
 later must bring its links up first. MTU discovery isn't simulated.
@@ -128,6 +129,13 @@ class KnetLinkMonitor:
                 for link, heartbeat in heartbeats.items():
                     heartbeat.update(timers[link], cause)
 
+    def receive_data(self, node: int, host: int) -> None:
+        """Let a Totem packet from `host` bring up the link that carried it. `node` has no link to `host` that is up."""
+        own_heartbeats = self._heartbeats.get(node, {}).get(host)
+        link = self._find_best_link(host, node)
+        if own_heartbeats is not None and link is not None:
+            own_heartbeats[link].receive_data()
+
     def count_down_links(self, node: int) -> dict[int, int]:
         """Return how many of a node's links have gone down, by peer ID. A link that was never up doesn't count."""
         return Counter(host for host, _ in sorted(self._lost_links.get(node, ())))
@@ -214,10 +222,8 @@ class KnetLinkMonitor:
         if heartbeat.is_up:
             self._lost_links[node].discard((host, link))
             event = record(node, cause, HostLinkChanged(host, link, "up", heartbeat.route.round_trip_ns))
-            lines = [
-                f"rx: host: {host} link: {link} is up",
-                f"link: Resetting MTU for link {link} because host {host} joined",
-            ]
+            lines = [] if heartbeat.is_up_early else [f"rx: host: {host} link: {link} is up"]
+            lines.append(f"link: Resetting MTU for link {link} because host {host} joined")
         else:
             self._lost_links[node].add((host, link))
             if heartbeat.low_setting:
@@ -246,10 +252,15 @@ class KnetLinkMonitor:
 
     def _select_link(self, node: int, host: int) -> int | None:
         """Route traffic to a host over the best link that is up, and return its number, or None if none is up."""
-        up_links = [link for link, heartbeat in self._heartbeats[node][host].items() if heartbeat.is_up]
-        best = self._world.conf.select_best_link(up_links) if up_links else None
+        best = self._find_best_link(node, host)
         self._world.network.links[node, host].switch_failure_event = self._find_switch_failure(node, host, best)
         return best
+
+    def _find_best_link(self, node: int, host: int) -> int | None:
+        """Return the number of the link over which a node sends to a host, or None if it can't send."""
+        heartbeats = self._heartbeats.get(node, {}).get(host, {})
+        up_links = [link for link, heartbeat in heartbeats.items() if heartbeat.is_up]
+        return self._world.conf.select_best_link(up_links) if up_links else None
 
     def _find_switch_failure(self, node: int, host: int, link: int | None) -> EventId:
         """Return the ID of the switch failure that breaks a link between two nodes, or `NO_CAUSE`."""

@@ -1,8 +1,9 @@
 """The pings and pongs with which knet decides whether one link to another host is up.
 
-This follows libknet 1.25, the version in the recordings (`threads_heartbeat.c`, `threads_rx.c`). With the Proxmox VE
-defaults for three nodes, knet sends a ping every 0.8 s and marks the link as down if the last pong is more than 1.56 s
-old. One lost ping is therefore enough to take a link down. The third pong brings the link up again.
+The sources are `threads_heartbeat.c` and `threads_rx.c` in libknet. With the Proxmox VE defaults for three nodes, knet
+sends a ping every 0.8 s and marks the link as down if the last pong is more than 1.56 s old. One lost ping is therefore
+enough to take a link down. The third pong brings the link up again. After the first pong, so does a Totem packet from
+the host, unless another link to that host is up.
 
 Pings record no events, and they are simulated only while they can change something. A link that is up and healthy, or
 down and unreachable, schedules nothing until the network or one of the two hosts changes.
@@ -16,15 +17,13 @@ from typing import NamedTuple
 
 from totemviz.events.events import NO_CAUSE, EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.knet_pings import TIMER_RESOLUTION_MS, read_ping_settings
 from totemviz.sim.net.links import Link
 from totemviz.sim.scheduler import Scheduler
 from totemviz.units import MS, SECOND
 
-TIMER_RESOLUTION_NS = 200 * MS
-"""The interval at which knet checks its links (`KNET_THREADS_TIMERES`)."""
-
-DEFAULT_PONG_COUNT = 2
-"""The number of pongs that must precede the pong that brings a link up (`knet_pong_count`)."""
+TIMER_RESOLUTION_NS = TIMER_RESOLUTION_MS * MS
+"""The interval at which knet checks its links."""
 
 MAX_BACKOFF = 10
 """The factor on the pong timeout of a link that is new or has just gone down. It falls by 1 per second, to 1."""
@@ -52,20 +51,15 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     Unless corosync.conf sets the interval and the timeout, they are derived from the token timeout.
     """
     section = conf.get_interface_section(link)
-    pong_count = section.get_int("knet_pong_count") or DEFAULT_PONG_COUNT
-    configured_timeout_ms = section.get_int("knet_ping_timeout")
-    configured_interval_ms = section.get_int("knet_ping_interval")
-
-    timeout_ms = configured_timeout_ms or conf.totem.token_ms // pong_count
-    timeout_ns = timeout_ms * MS
-    interval_ms = configured_interval_ms or conf.totem.token_ms // (2 * pong_count)
-    ticks = max(1, math.ceil(interval_ms * MS / TIMER_RESOLUTION_NS))
+    pings = read_ping_settings(section, conf.totem.token_ms)
+    timeout_ns = pings.timeout_ms * MS
+    ticks = max(1, math.ceil(pings.interval_ms / TIMER_RESOLUTION_MS))
     interval_ns = ticks * TIMER_RESOLUTION_NS
 
     low_setting = ""
-    if timeout_ns < interval_ns and not configured_interval_ms:
-        low_setting = "knet_ping_timeout" if configured_timeout_ms else "totem.token"
-    return PingTimers(interval_ns, timeout_ns, pong_count, low_setting)
+    if timeout_ns < interval_ns and not section.get_int("knet_ping_interval"):
+        low_setting = "knet_ping_timeout" if pings.timeout_entry else "totem.token"
+    return PingTimers(interval_ns, timeout_ns, pings.pong_count, low_setting)
 
 
 class CorosyncStatus(Enum):
@@ -150,6 +144,7 @@ class LinkHeartbeat:
 
     Attributes:
         is_up: Whether knet considers the link to be connected.
+        is_up_early: Whether a Totem packet, and not a pong, last brought the link up.
         low_setting: The `PingTimers.low_setting` if the link last went down although it was working, or else "".
     """
 
@@ -168,6 +163,7 @@ class LinkHeartbeat:
         self._timers = timers
         self._on_change = on_change
         self.is_up = is_up
+        self.is_up_early = False
         self.low_setting = ""
         self._next_ping_ns = first_ping_ns
         self._last_pong_ns: int | None = None
@@ -230,6 +226,14 @@ class LinkHeartbeat:
             # After a pause, the overdue check runs before corosync reads the packets that have arrived.
             self._next_check_ns = now_ns
             self._check()
+
+    def receive_data(self) -> None:
+        """Handle a Totem packet from a host to which no link is up (`_fast_data_up`).
+
+        The link comes up if it has had a timely pong since it went down.
+        """
+        if self._pong_count:
+            self._set_up(is_up=True, is_early=True)
 
     def stop(self) -> None:
         """Stop the heartbeat permanently, because its corosync has exited."""
@@ -332,7 +336,8 @@ class LinkHeartbeat:
         if is_latest_ping and self._is_steady():
             self._next_check_ns = None
 
-    def _set_up(self, *, is_up: bool) -> None:
+    def _set_up(self, *, is_up: bool, is_early: bool = False) -> None:
         if is_up != self.is_up:
             self.is_up = is_up
+            self.is_up_early = is_early
             self._on_change(self._cause)

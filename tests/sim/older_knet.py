@@ -1,0 +1,14 @@
+"""The link monitoring of libknet 1.25, for comparisons with the recordings that used this version."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import patch
+
+from totemviz.sim.net.heartbeat import LinkHeartbeat
+
+
+@contextmanager
+def without_early_link_up() -> Iterator[None]:
+    """Let only the third pong bring a simulated link up, as before libknet 1.27. This also works as a decorator."""
+    with patch.object(LinkHeartbeat, "receive_data", lambda _: None):
+        yield
