@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from tests.recording.recordings import DATA, SHIPPED, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
+from tests.sim.older_knet import without_early_link_up
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import DatagramSent
 from totemviz.events.message_contents import Purpose
@@ -221,6 +222,7 @@ def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> N
 
 
 @pytest.mark.slow
+@without_early_link_up()
 def test_node_delivers_nothing_during_a_membership_change(tmp_path: Path) -> None:
     faults = ["loss percent=36 at=8s", "loss percent=0 at=21s", "loss percent=5 at=27s", "loss percent=0 at=31s"]
     session = capture_all_nodes(tmp_path, faults, 36, nodes=4, seed=24).session
@@ -438,6 +440,7 @@ def test_logs_alone_give_the_same_wait_as_the_capture() -> None:
         pytest.param(BROKEN_PAIR, Transport.KNET, 10.0, 35.8, (1, 2, 3), id="the majority keeps forming a ring"),
     ],
 )
+@without_early_link_up()
 def test_downtime_of_a_simulated_cluster(
     faults: list[str], transport: Transport, wait_s: float, total_s: float, nodes: tuple[int, ...], tmp_path: Path
 ) -> None:

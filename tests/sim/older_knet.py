@@ -1,4 +1,4 @@
-"""The link monitoring of libknet 1.25, for comparisons with the recordings that used this version."""
+"""The link monitoring of libknet 1.25, for tests whose recordings, saved runs, or seeds depend on it."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import find_events, run_cluster, run_faults, seconds
 from totemviz.events.events import LrmStateChanged, NodeBooted, NodeFenced, NodePoweredOff, ProcessKilled
 from totemviz.events.status import State, Status
@@ -71,6 +72,7 @@ def test_reboot_is_forced_after_30_minutes(fault, boots_s):
 
 
 @pytest.mark.slow
+@without_early_link_up()
 def test_reboot_that_version_2_5_saved_keeps_its_event_ids_and_step_counts():
     session = restore_session(*load_scenario(Path(__file__).parent / "data" / "reboot-saved-by-2.5.toml"))
     assert not session.restore_warning

@@ -16,7 +16,7 @@ def finish(nodes, token_ms, *faults, **options):
     ("nodes", "token_ms", "stall"),
     [
         pytest.param(3, 10_000, "duration=7s", marks=pytest.mark.nightly),
-        (2, 3000, "duration=1.5s"),
+        (2, 3000, "duration=2.5s"),
         (3, 10_000, "duration=6s process=host"),
         (5, 39_000, "duration=15.6s"),  # The links come back one by one, long after the pause.
     ],

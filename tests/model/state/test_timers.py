@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from tests.model.state.runs import make_busy_world
+from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import run_cluster
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.queries.timers import list_running_timers
@@ -68,6 +69,7 @@ def make_faulty_world(model: HostModel) -> World:
         ),
     ],
 )
+@without_early_link_up()
 def test_derived_deadlines_match_daemons(world, names, least):
     world = world()
     cursor = Cursor(world.timeline)
