@@ -58,13 +58,7 @@ def test_last_cluster(tmp_path, monkeypatch):
 def test_bundled_talk_has_the_same_slides():
     """With the title and the closing slide, there are 48."""
     session = restore_session(*load_scenario(FILES / "talk.toml"))
-    lines = []
-    for number, chapter in enumerate(session.talk.chapters, start=1):
-        viewer = create_viewer(session, chapter)
-        for index in chapter.slide_indexes:
-            headline = show_step(viewer, chapter, index).headline[0]
-            lines.append(f"{number} {Duration(chapter.steps[index].moment.time_ns)} {headline}")
-    assert lines == (FILES / "talk-slides.txt").read_text(encoding="utf-8").splitlines()
+    assert list_slides(session) == read_lines("talk-slides.txt")
 
 
 @pytest.mark.slow
@@ -75,8 +69,6 @@ def test_disk_faults_keep_their_levels_and_their_guessed_write_speeds():
     assert (len(lines), hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]) == (14374, "d18a3f7584e976fa")
     speeds = [host.disk.profile.transfer_mb_per_second for host in session.world.hosts.values()]
     assert speeds == [1000, 300, 12]
-
-    assert list_slides(session) == read_lines("talk-slides.txt")
 
 
 @pytest.mark.slow
