@@ -5,6 +5,7 @@ import json
 import msgspec
 import pytest
 
+import totemviz
 from tests.ha.harness import HaHarness
 from totemviz.protocols.ha import file_formats
 from totemviz.sim.host import ha_manager_commands, pve_commands
@@ -74,3 +75,11 @@ def test_ha_manager_rejects_a_maintenance_request_only_if_it_is_sure(action, nod
     process = pve_commands.ClientProcess(files.get, 1, "node1", NOW_S, 0, lambda: 0)
     first_step = next(ha_manager_commands.set_node_maintenance(process, action, node))
     assert isinstance(first_step, pve_commands.ErrorMessage) == is_rejected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["crm-command disarm-ha ignore", "set vm:120 --state ignored"])
+def test_guest_that_ha_ignores_is_migrated_directly(command):
+    faults = [f'ha_manager node=1 command="{command}" at=5s', "migrate_guest node=2 vmid=120 target=3 at=30s"]
+    run = totemviz.simulate(faults=faults).advance("30s")
+    assert set(run._session.world.guests.running_on["vm:120"]) == {3}

@@ -11,7 +11,13 @@ from typing import Any
 from totemviz.events import events as ev
 from totemviz.events.events import EventId
 from totemviz.protocols.ha import syscalls
-from totemviz.protocols.ha.file_formats import RESOURCES_PATH, parse_resources
+from totemviz.protocols.ha.file_formats import (
+    MANAGER_STATUS_PATH,
+    RESOURCES_PATH,
+    ManagerStatus,
+    decode_json,
+    parse_resources,
+)
 from totemviz.protocols.pmxcfs.daemon import Pmxcfs
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
@@ -77,8 +83,20 @@ class GuestManager:
         return f"{_SID_PREFIX_BY_TYPE[guest.kind]}:{guest.vmid}"
 
     def is_ha_managed(self, guest: str, nodeid: int) -> bool:
-        """Return whether `guest`, a service ID such as `vm:100`, is in the node's copy of `ha/resources.cfg`."""
-        return guest in parse_resources(self._clients.hosts[nodeid].read_file(RESOURCES_PATH))
+        """Return whether a node passes requests for `guest`, a service ID such as `vm:100`, to the HA manager.
+
+        An ignored guest is handled directly, as is every guest while HA is disarmed in the mode `ignore`
+        (`Config.pm: service_is_ha_managed`).
+        """
+        read_file = self._clients.hosts[nodeid].read_file
+        resource = parse_resources(read_file(RESOURCES_PATH)).get(guest)
+        if resource is None or resource.state == "ignored":
+            return False
+        try:
+            disarm = decode_json(read_file(MANAGER_STATUS_PATH), ManagerStatus).disarm
+        except syscalls.SyscallError:  # The user has damaged the file.
+            return True
+        return disarm is None or disarm.mode != "ignore"
 
     def is_running(self, guest: str, nodeid: int) -> bool:
         """Return whether `guest`, a service ID such as `vm:100`, is running on the node."""
