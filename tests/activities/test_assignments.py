@@ -131,6 +131,23 @@ def test_a_run_that_was_saved_from_the_simulator_counts(check, tmp_path):
     assert check("lost-write", (tmp_path / "saved.toml").read_text(encoding="utf-8")) == "Solved."
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("fill", ["", format_intervention("fill_wal", "3s", "node = 3")], ids=["default", "given"])
+def test_a_disk_fault_has_the_level_of_the_assignment(check, tmp_path, fill):
+    """Neither the upgrade of an older answer nor the student can change whether the fault meets a checkpoint."""
+    stall = format_intervention("stall_disk", "4s", 'node = 3\nduration = "3s"')
+    actions = (fill + stall).replace("[[interventions]]", "[[scenario.interventions]]")
+    requirement = (
+        '[[requirements]]\nwhen = "sometime"\nevent = { event = "fsync_started", node = 3 }\nunmet = "No checkpoint."\n'
+    )
+    header = 'title = "T"\ntask = "T"\nactions = []\n[scenario]\nstop_after = "9s"\nha = { nodes = [3] }\n'
+    (tmp_path / "mine.toml").write_text(header + actions + requirement, encoding="utf-8")
+    handout = run_totemviz("assignment", tmp_path / "mine.toml").stdout
+    changed = handout.replace('duration = "3s"', 'duration = "3s"\nkeep_wal = true')
+    assert changed != handout
+    assert check("mine.toml", changed) == check("mine.toml", handout)
+
+
 def test_the_work_is_limited(check, monkeypatch):
     monkeypatch.setattr(assignments, "MAX_WORK", 1_000)
     assert "too large" in check("lost-write", get_solution("lost-write"))

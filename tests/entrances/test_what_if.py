@@ -10,7 +10,7 @@ import tomlkit
 
 import totemviz
 from tests.commands import run_totemviz
-from tests.tiers import mark_all_but
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from tests.tui.harness import drive
 from tests.tui.outcomes import go_to_outcome
 from totemviz.activities.dials.dial import find_dial
@@ -24,6 +24,9 @@ from totemviz.sim.scenario_files import convert_to_toml_table
 from totemviz.tui.app import TotemvizApp
 
 pytestmark = pytest.mark.slow
+
+RUN_COUNT = 10 if IS_NIGHTLY else 2
+"""Ten runs go beyond the repeats of a close call."""
 
 
 class Question(NamedTuple):
@@ -58,14 +61,14 @@ QUESTIONS = {
 
 
 def ask_dial(scenario, path):
-    """Return the verdict of a dial whose positions have the scenario of the question."""
+    """Return a finished chain of a dial whose positions have the scenario of the question."""
     table = convert_to_toml_table(scenario)
-    dial = {"title": "Test", "field": "title", "values": ["one", "two"], "runs": 1, "scenario": table}
+    dial = {"title": "Test", "field": "title", "values": ["one", "two"], "runs": RUN_COUNT, "scenario": table}
     path.write_text(tomlkit.dumps(dial | {"dominoes": {"measured": ["fenced"]}}), encoding="utf-8")
     experiment = DialExperiment(find_dial(str(path)))
     while not experiment.chain.is_final:
         experiment.chain.advance()
-    return conclude(experiment.chain.scenario, experiment.chain.outcomes).verdict
+    return experiment.chain
 
 
 async def ask_app(scenario, conf):
@@ -99,12 +102,17 @@ async def test_every_entrance_gives_the_same_verdict(name, tmp_path):
     assert (verdict.fenced, verdict.is_close_call) == (names, question.is_close_call)
     as_json = json.loads(msgspec.json.encode(verdict))
     assert json.loads(run_totemviz("run", *arguments, "--json").stdout)["outcome"]["verdict"] == as_json
-    assert json.loads(run_totemviz("run", *arguments, "--runs", 2, "--json").stdout)["verdict"] == as_json
-    assert ask_dial(scenario, tmp_path / "dial.toml") == verdict
+    repeated = json.loads(run_totemviz("run", *arguments, "--runs", RUN_COUNT, "--json").stdout)
+    assert repeated["verdict"] == as_json
+    chain = ask_dial(scenario, tmp_path / "dial.toml")
+    assert conclude(chain.scenario, chain.outcomes).verdict == verdict
+    found = {name for group in repeated["groups"] for run in group["outcomes"] for name in run["fenced"]}
+    found |= {name for run in chain.outcomes for name in run.fenced}
+    assert found <= set(verdict.fenced) or verdict.is_close_call
     assert await ask_app(scenario, conf) == (question.fenced, question.is_close_call)
 
     export = run_totemviz("export", *arguments, "--transcript", "--kind", "node_fenced")
-    assert len(export.stdout.splitlines()) >= len(outcome.fenced)
+    assert set(re.findall(r"pve\d", export.stdout)) == set(outcome.fenced)
     if outcome.second_run is None:
         assert ("close call" in export.stderr) is question.is_close_call
     else:

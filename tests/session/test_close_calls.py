@@ -10,10 +10,14 @@ from msgspec.structs import replace
 import totemviz
 from tests.commands import run_totemviz
 from tests.sim.first_runs import LUCKY_PAUSE, finish_first_run, measure_first_run
+from totemviz.api.run import create_simulation
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import SimulationLimitError
 from totemviz.model.outcomes.close_calls import find_second_run, judge_run, judge_runs, needs_repeat
 from totemviz.model.outcomes.verdict_text import describe_verdict
+from totemviz.model.state.queries.settling import SETTLING_CHECK_NS
 from totemviz.session.runs import close_calls
+from totemviz.session.settling import iter_durations_until_settled
 
 
 @cache
@@ -154,3 +158,9 @@ def test_endless_packet_loss_is_observed_for_15_minutes_unless_it_fences(percent
     opening = " ".join(outcome.summary.split(". ")[:2])
     assert "continues" in opening
     assert f"{outcome.verdict.observed_s // 60:.0f} min" in opening
+
+
+def test_packet_loss_in_the_network_settings_is_observed_too(tmp_path):
+    (tmp_path / "lossy.toml").write_text("[network]\nloss_percent = 1\n", encoding="utf-8")
+    session = create_simulation(*build_scenario(ClusterOptions(str(tmp_path / "lossy.toml"))))
+    assert next(iter_durations_until_settled(session)) == SETTLING_CHECK_NS, "the run doesn't just end at 60 s"

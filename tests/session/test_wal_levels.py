@@ -50,7 +50,7 @@ def test_repeats_of_a_temporary_fault_meet_a_checkpoint_and_later_runs_spread_th
         (["disk_fault node=3 fault=full"], []),
         ([STALL, "disk_load node=3", "disk_load node=1 at=30s"], [(3, 38), (1, 48)]),
         ([STALL, f"{STALL} at=5min"], [(3, 38), (3, 318)]),
-        ([STALL, "fill_wal node=3 percent=10", f"{STALL} at=5min"], [(3, 318)]),
+        ([STALL, "fill_wal node=3 percent=10 at=1min", f"{STALL} at=5min"], [(3, 38)]),
         ([STALL, "fill_wal node=3 at=5s", "disk_load node=2"], [(2, 38)]),
         ([f"{STALL} keep_wal=true"], []),
     ],
@@ -88,7 +88,9 @@ def test_level_at_the_start_of_a_fault(faults, options, expected_pages):
     pages_before = count_wal_pages(run, 3)
     outcome = measure_first_run(run.advance("1ms"))
     assert count_wal_pages(run, 3) == (expected_pages or pages_before)
-    assert any("write-ahead log on pve3" in phrase for phrase in outcome.assumptions) == (expected_pages == 999)
+    assert any("nearly full write-ahead log on pve3" in phrase for phrase in outcome.assumptions) == (
+        expected_pages == 999
+    )
 
 
 def test_saved_run_replays_a_level_that_was_set_after_its_fault(tmp_path):

@@ -28,7 +28,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.simulation import Simulation
 from totemviz.session.storage.serialize import extract_current_branch
 from totemviz.session.world_jobs import ProgressReportThrottle
-from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
+from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, DiskFault, Intervention
 from totemviz.sim.scenario import Scenario, resolve_scenario, switch_off
 from totemviz.sim.scenario_files import dump_scenario
 from totemviz.sim.scenario_limits import parse_bounded_toml
@@ -202,6 +202,7 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
     """
     answer = replace(extract_current_branch(answer), idle_writes=assignment.scenario.idle_writes)
     answer, conf = switch_off(answer, conf, _list_ignored_bugs(assignment, answer))
+    answer = _restore_given_levels(assignment, answer)
     end_time = assignment.scenario.stop_after
     if violation := next(_iter_rule_violations(assignment, answer), None):
         return violation
@@ -235,6 +236,20 @@ def _list_ignored_bugs(assignment: Assignment, answer: Scenario) -> list[str]:
     changeable = [getattr(answer, key) for key in assignment.settings]
     added = answer.old_bugs - assignment.scenario.old_bugs
     return [name for name in added if not any(hasattr(section, name) for section in changeable)]
+
+
+def _restore_given_levels(assignment: Assignment, answer: Scenario) -> Scenario:
+    """Give the assignment's own disk faults their `keep_wal` again. Saving a run or upgrading a file can change it."""
+    given_faults = [action for action in assignment.scenario.interventions if isinstance(action, DiskFault)]
+
+    def restore(action: AnyIntervention) -> AnyIntervention:
+        for given in given_faults:
+            if (action.action_name, action.arguments, action.at) == (given.action_name, given.arguments, given.at):
+                return replace(action, keep_wal=given.keep_wal)
+        return action
+
+    restored = tuple(map(restore, answer.interventions))
+    return answer if restored == answer.interventions else replace(answer, interventions=restored).without_positions()
 
 
 def _iter_rule_violations(assignment: Assignment, answer: Scenario) -> Iterator[str]:

@@ -18,6 +18,7 @@ from totemviz.units import MS
 MAX_SUPPORTED_LATENCY_MS = 5
 """Proxmox VE requires a lower latency between all nodes (`pvecm.adoc`, Network Requirements)."""
 
+_DELAYING_FSYNC = (State.DISK_STALLED, State.DISK_HUNG, State.DISK_SLOW, State.DISK_BUSY)
 _UNMEASURED_ON_ZFS = (State.DISK_SLOW, State.DISK_BUSY, State.DISK_FULL, State.DISK_FAILING)
 
 
@@ -26,7 +27,11 @@ def list_caveats(state: ClusterState, phraser: Phraser, since_ns: int = 0) -> Ca
     spans = [span for span in state.spans if span.start_ns >= since_ns or not span.has_ended(since_ns)]
     return Caveats(
         unsupported=tuple(_iter_unsupported(state, spans)),
-        assumptions=(*list_assumptions(spans, phraser), *_iter_guesses(state, spans, phraser)),
+        assumptions=(
+            *list_assumptions(spans, phraser),
+            *_iter_kept_levels(state, spans, phraser),
+            *_iter_guesses(state, spans, phraser),
+        ),
         not_modeled=tuple(_iter_omissions(state, spans)),
     )
 
@@ -36,6 +41,16 @@ def _iter_unsupported(state: ClusterState, spans: Sequence[Span]) -> Iterator[st
     has_slow_link = bool(select_spans(spans, State.DELAYED, State.SLIGHTLY_DELAYED, State.LOSSY))
     if has_slow_link and state.longest_round_trip_ns >= MAX_SUPPORTED_LATENCY_MS * MS:
         yield f"a ping time of {MAX_SUPPORTED_LATENCY_MS} ms or more between nodes"
+
+
+def _iter_kept_levels(state: ClusterState, spans: Sequence[Span], phraser: Phraser) -> Iterator[str]:
+    """Yield a phrase about the nodes that survived a disk fault, although nothing had set the level of their logs."""
+    actions = [(span.node, span.intervention) for span in state.spans if span.intervention is not None]
+    with_level = {node for node, action in actions if action.assumption == "full_wal" or action.action == "fill_wal"}
+    survivors = collect_nodes(select_spans(spans, *_DELAYING_FSYNC)) - collect_nodes(select_spans(spans, State.FENCED))
+    if nodeids := sorted(nodeid for nodeid in survivors - with_level if not state.syncs_every_commit(nodeid)):
+        nodes = phraser.name_nodes(nodeids)
+        yield f"the simulated level of the write-ahead log on {nodes} (it starts nearly empty, which can hide a stall)"
 
 
 def _iter_guesses(state: ClusterState, spans: Sequence[Span], phraser: Phraser) -> Iterator[str]:

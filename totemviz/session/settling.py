@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from totemviz.events.actions import measure_action_ns
-from totemviz.model.state.queries.settling import find_next_check_ns, has_settled
+from totemviz.model.state.queries.settling import find_next_check_ns, has_settled, list_erratic_faults
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario_limits import MAX_RUN_NS
 from totemviz.units import SECOND
@@ -20,11 +20,11 @@ def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
     """Yield how many nanoseconds to simulate next, until the cluster has settled or `MAX_RUN_NS` is reached.
 
     The caller must simulate each duration, and move the cursor to the end, before requesting the next duration. A
-    scenario that has a stop time or has no interventions runs until `stop_after` instead.
+    scenario that has a stop time or has no faults runs until `stop_after` instead.
     """
     world = session.world
-    has_interventions = bool(world.script or world.applied)
-    if session.scenario.has_stop_time or not has_interventions:
+    has_faults = bool(world.script or world.applied or list_erratic_faults(session.cursor.state, world.now_ns))
+    if session.scenario.has_stop_time or not has_faults:
         yield max(0, session.scenario.stop_after - world.now_ns)
         return
     while world.now_ns < MAX_RUN_NS and not is_settled(session):

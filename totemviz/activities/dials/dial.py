@@ -65,7 +65,7 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         field: The dotted path of the scenario's key that the dial sets, such as `interventions.0.duration`.
         unit: The text that follows each value, such as `%`.
         start: The value that is selected at first, or None for the first one.
-        runs: The minimum number of runs per position, with different seeds and timing.
+        runs: The minimum number of runs per position, with different timing.
         disk_verdicts: Whether the values are disk types that are judged as system disks.
         dominoes: The names of the states to watch, for each host model that runs.
         captions: The text after the name of a host model, which overrides the default explanation. In it,

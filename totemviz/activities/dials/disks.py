@@ -112,11 +112,6 @@ def format_fsync_time(disk: DiskProfile) -> str:
     return format_duration(SECOND // disk.fsync_per_second)
 
 
-def format_write_speed(disk: DiskProfile) -> str:
-    """Return the assumed write speed in MB/s, without the unit."""
-    return f"{disk.transfer_mb_per_second:,.7g}"
-
-
 def format_slowest_write(chain: Chain) -> str:
     """Return the duration of the slowest write, or `failed`, or `?` if no run has finished."""
     write_ns = find_slowest_write_ns(chain)
@@ -128,7 +123,7 @@ def format_slowest_write(chain: Chain) -> str:
 def iter_assumptions(chain: Chain) -> Iterator[str]:
     """Yield sentences that describe the assumptions behind a disk's verdict."""
     disk = get_disk(chain)
-    yield f"The verdict assumes a write speed of {format_write_speed(disk)} MB/s."
+    yield f"The verdict assumes a write speed of {disk.write_speed} MB/s."
     if _is_built_in(disk):
         yield chain.dial.file.note
     elif disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:

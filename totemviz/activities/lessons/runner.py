@@ -8,8 +8,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-import msgspec
-
 from totemviz.activities.lessons import sessions
 from totemviz.activities.lessons.answer_input import OrderPicker
 from totemviz.activities.lessons.dead_ends import DeadEndWatch, iter_extra_actions
@@ -28,7 +26,6 @@ from totemviz.model.steps.step import Moment
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario
-from totemviz.units import Duration
 
 _NO_UNDO_LIMIT = -1
 
@@ -456,13 +453,11 @@ class LessonRun(LessonState):
         session = self.session
         if not isinstance(session, Simulation):
             return
-        # The interventions in a lesson file have no timestamps, so clear the timestamps before comparing.
-        already_applied = [
-            msgspec.structs.replace(intervention.without_position(), at=Duration(0))
-            for intervention in self.list_task_interventions()
-        ]
+        # Applying an intervention sets other fields, such as its time, so compare only what it does.
+        scripted = (intervention for intervention in self.list_task_interventions() if intervention.scripted)
+        already_applied = [(intervention.action_name, intervention.arguments) for intervention in scripted]
         for intervention in step.meanwhile:
-            if intervention not in already_applied:
+            if (intervention.action_name, intervention.arguments) not in already_applied:
                 session.intervene(intervention)
 
     def _handle_branch_change(self) -> None:

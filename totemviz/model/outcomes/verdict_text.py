@@ -33,7 +33,7 @@ def _describe_repeats(verdict: Verdict) -> str:
     if not verdict.is_complete:
         return "This was a close call, and its repeats with other timing weren't completed."
     repeats = format_count(verdict.runs - 1, "repeat")
-    remark = f"This was a close call, but none of {repeats} with other timing ended worse."
+    remark = f"This was a close call, but none of its {repeats} with other timing ended worse."
     if verdict.watchdog_margin_s is not None and verdict.watchdog_margin_s < CLOSE_CALL_S:
         remark += f" In the closest run, a watchdog had {format_time(verdict.watchdog_margin_s)} left."
     return remark
@@ -68,4 +68,4 @@ def describe_observation(observed_s: float | None) -> str:
         return ""
     unit_ns = MINUTE if observed_s * SECOND >= 2 * MINUTE else SECOND
     observed = format_round_duration(int(observed_s * SECOND) // unit_ns * unit_ns or round(observed_s * SECOND))
-    return f"The fault was observed for {observed} and continues, so more might fail later."
+    return f"A fault continues after {observed} of observation, so more might fail later."

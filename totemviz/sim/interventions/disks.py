@@ -48,11 +48,9 @@ class DiskFault(Intervention, frozen=True, kw_only=True):
         return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
 
     def adapt_to(self, actions: Sequence[Intervention]) -> Self:
-        """Return a copy that keeps the log if a `fill_wal` has set its level since the node's previous disk fault."""
-        own_faults = (action for action in actions if isinstance(action, DiskFault) and action.node == self.node)
-        previous_ns = max((fault.at for fault in own_faults if fault.at < self.at), default=-1)
-        own_fills = (action for action in actions if isinstance(action, FillWal) and action.node == self.node)
-        is_level_given = any(previous_ns < fill.at <= self.at for fill in own_fills)
+        """Return a copy that keeps the log if a `fill_wal` sets its level before the fault, or at the same time."""
+        fills = (action for action in actions if isinstance(action, FillWal))
+        is_level_given = any(fill.node == self.node and fill.at <= self.at for fill in fills)
         return replace(self, keep_wal=True) if is_level_given else self
 
     def name_assumption(self, world: SimulationApi) -> str:
@@ -169,8 +167,9 @@ class FillWal(Intervention, frozen=True, kw_only=True, tag="fill_wal"):
     No data changes. When the log is full, the next change makes pmxcfs run a checkpoint, which calls fsync. A log
     that is already fuller is left unchanged, unless `exact` is true.
 
-    This gives the level for the node's next disk fault. Otherwise, the log is nearly full when a fault that affects
-    fsync begins, except for a stuck ext4 disk in the measured model. With `keep_wal`, a fault leaves the log as it is.
+    This gives the level for the node's disk faults from then on. Otherwise, the log is nearly full when a fault that
+    affects fsync begins, except for a stuck ext4 disk in the measured model. With `keep_wal`, a fault leaves the log as
+    it is.
     """
 
     needs_power = True

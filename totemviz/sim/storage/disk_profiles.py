@@ -61,7 +61,7 @@ class DiskProfile(msgspec.Struct, frozen=True):
 
     @property
     def write_speed(self) -> str:
-        """The transfer rate in MB/s as text, without the unit."""
+        """The transfer rate in MB/s as text that `get_profile` accepts, without the unit."""
         return f"{self.transfer_mb_per_second:.7g}"
 
     def sample_sync_ns(self, rng: Random) -> int:

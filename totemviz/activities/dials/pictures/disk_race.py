@@ -10,7 +10,6 @@ from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.disks import (
     Verdict,
     format_slowest_write,
-    format_write_speed,
     get_disk,
     is_fenced,
     judge_disk,
@@ -81,7 +80,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         tone = Tone.HEAD if is_selected else Tone.TEXT
         canvas.put(row.x + _INDENT, row.y, chain.position.label, tone, bold=is_selected)
         canvas.put_right(rate_x, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
-        canvas.put_right(speed_x, row.y, format_write_speed(get_disk(chain)), Tone.DIM)
+        canvas.put_right(speed_x, row.y, get_disk(chain).write_speed, Tone.DIM)
 
     # The lanes, which are drawn over the watchdog's zone
     _draw_watchdog_zone(canvas, Region.from_corners(left, area.y + 1, right, disk_rows[-1].bottom))
