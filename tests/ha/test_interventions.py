@@ -6,11 +6,13 @@ from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.event_text import describe_event
+from totemviz.protocols.ha.file_formats import CRM_COMMANDS_PATH, RESOURCES_PATH, parse_resources
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, ScenarioError, build_cluster_conf, validate_scenario
 from totemviz.sim.scenario_files import parse_scenario
 
 GUEST_ON_EACH_NODE = HaSpec((1, 2, 3))
+VM_AND_CONTAINER = HaSpec(guests={"vm:110": 1, "ct:120": 2})
 
 
 def test_broken_watchdog_lets_guest_run_on_two_nodes(snapshot):
@@ -72,6 +74,26 @@ def test_guest_added_to_ha_later_is_migrated_by_ha():
     )
     first, moved = [(event.node, body) for event, body in find_events(world.timeline, ev.GuestStarted)]
     assert (first, moved) == ((1, ev.GuestStarted("vm:110")), (2, ev.GuestStarted("vm:110", 1)))
+
+
+@pytest.mark.parametrize(("vmid", "sid"), [(110, "vm:110"), (120, "ct:120")])
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("crm-command migrate {} pve3", "migrate {} pve3\n"),
+        ("crm-command relocate {} pve3", "relocate {} pve3\n"),
+        ("crm-command stop {} 30", "stop {} 30\n"),
+    ],
+)
+def test_bare_vmid_is_queued_as_the_service_id_of_its_guest(command, expected, vmid, sid):
+    request = do.RunHaManager(at=seconds(3), node=1, command=command.format(vmid))
+    world = run_cluster(3.5, request, ha=VM_AND_CONTAINER)
+    assert world.hosts[1].processes.read_file(CRM_COMMANDS_PATH) == expected.format(sid).encode()
+
+
+def test_bare_vmid_of_a_container_changes_its_resource():
+    world = run_cluster(3.5, do.RunHaManager(at=seconds(3), node=1, command="remove 120"), ha=VM_AND_CONTAINER)
+    assert list(parse_resources(world.hosts[1].processes.read_file(RESOURCES_PATH))) == ["vm:110"]
 
 
 @pytest.mark.parametrize(

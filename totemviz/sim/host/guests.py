@@ -77,6 +77,16 @@ class GuestManager:
         """Allow the guest `vmid` to start on any node again, or all guests if `vmid` is 0."""
         self.broken = {(guest, nodeid) for guest, nodeid in self.broken if not _has_vmid(guest, vmid)}
 
+    def resolve_guest(self, vmid: int, nodeid: int) -> pve_commands.GuestRef:
+        """Return a reference to the guest `vmid` that assumes that the guest is on the node with the ID `nodeid`.
+
+        The node name in the result is always that node's, even if another node owns the guest. Only the guest type is
+        looked up, in that node's /etc/pve. It is `qemu` if the guest is unknown or pmxcfs isn't running.
+        """
+        host = self._clients.hosts[nodeid]
+        entry = None if host.pmxcfs is None else host.pmxcfs.memdb.guests.guests.get(vmid)
+        return pve_commands.GuestRef(vmid, "qemu" if entry is None else entry.type, host.info.name)
+
     @staticmethod
     def get_service_id(guest: pve_commands.GuestRef) -> str:
         """Return the HA service ID of a guest, such as `vm:100`."""

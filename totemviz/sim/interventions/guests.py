@@ -33,16 +33,6 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
             return "vmid", f"{self.vmid} isn't a valid VMID; use {VMID_MIN} to {VMID_MAX}"
         return None
 
-    def resolve_guest(self, world: SimulationApi) -> pve_commands.GuestRef:
-        """Return a reference to the guest `vmid` that assumes that the guest is on this intervention's `node`.
-
-        The node name in the result is always that of `node`, even if another node owns the guest. Only the guest type
-        is looked up, in that node's /etc/pve. It is `qemu` if the guest is unknown or pmxcfs isn't running.
-        """
-        host = world.hosts[self.node]
-        entry = None if host.pmxcfs is None else host.pmxcfs.memdb.guests.guests.get(self.vmid)
-        return pve_commands.GuestRef(self.vmid, "qemu" if entry is None else entry.type, host.info.name)
-
 
 class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_guest"):
     """Create the guest `vmid` on `node`, with `qm create` if `kind` is `qemu`, or `pct create` if it is `lxc`.
@@ -100,7 +90,7 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
         return plan.explain_missing_guest(self.vmid, source) or plan.explain_needless_move(self.vmid, self.target)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        sid = world.guests.get_service_id(self.resolve_guest(world))
+        sid = world.guests.get_service_id(world.guests.resolve_guest(self.vmid, self.node))
         target_name = world.hosts[self.target].info.name
         # Proxmox VE passes the request for an HA-managed guest to the HA manager.
         if world.guests.is_ha_managed(sid, self.node):
