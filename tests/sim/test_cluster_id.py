@@ -3,9 +3,10 @@
 import re
 
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
-from tests.sim.runs import find_events, run_cluster, run_faults
+from tests.sim.runs import find_events, run_cluster, run_faults, seconds
 from totemviz.events.events import WriteFinished
 from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.sim.interventions import WriteFile
 
 
 def test_clients_can_read_the_id_but_cannot_change_it():
@@ -31,3 +32,9 @@ def test_older_release_has_the_same_tree_without_the_id():
     )
     del current["cluster-id"]
     assert current == older
+
+
+def test_older_release_treats_the_name_as_an_ordinary_file():
+    write = WriteFile(at=seconds(3), node=1, path="cluster-id", content="mine")
+    world = run_cluster(4, write, pmxcfs_quirks=PMXCFS_9_1_6)
+    assert {host.pmxcfs.memdb.read("cluster-id") for host in world.hosts.values()} == {b"mine"}
