@@ -15,7 +15,6 @@ from hypothesis import strategies as st
 from tests.recording.recordings import DATA, SHIPPED, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
-from tests.sim.older_knet import without_early_link_up
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import DatagramSent
 from totemviz.events.message_contents import Purpose
@@ -222,10 +221,9 @@ def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> N
 
 
 @pytest.mark.slow
-@without_early_link_up()
 def test_node_delivers_nothing_during_a_membership_change(tmp_path: Path) -> None:
     faults = ["loss percent=36 at=8s", "loss percent=0 at=21s", "loss percent=5 at=27s", "loss percent=0 at=31s"]
-    session = capture_all_nodes(tmp_path, faults, 36, nodes=4, seed=24).session
+    session = capture_all_nodes(tmp_path, faults, 36, nodes=4, seed=1).session
     session.seek(0, 0)
     stepper = Stepper(session)
     headlines = {}
@@ -233,7 +231,7 @@ def test_node_delivers_nothing_during_a_membership_change(tmp_path: Path) -> Non
         if step.kind is StepKind.ARRIVAL and "missed" in stepper.headline[0]:
             node = session.cursor.state.nodes[session.cursor.event.node]
             headlines[node.state] = stepper.headline[0]
-    assert "delivers" not in headlines[COMMIT]
+    assert "delivers" not in headlines[RECOVERY]
 
 
 @pytest.mark.slow
@@ -437,10 +435,9 @@ def test_logs_alone_give_the_same_wait_as_the_capture() -> None:
         pytest.param(
             REPEATED_SPLIT, Transport.UDPU, 6.9, 18.8, (1, 2, 3), id="five partitions", marks=pytest.mark.nightly
         ),
-        pytest.param(BROKEN_PAIR, Transport.KNET, 10.0, 35.8, (1, 2, 3), id="the majority keeps forming a ring"),
+        pytest.param(BROKEN_PAIR, Transport.KNET, 10.0, 35.3, (1, 2, 3), id="the majority keeps forming a ring"),
     ],
 )
-@without_early_link_up()
 def test_downtime_of_a_simulated_cluster(
     faults: list[str], transport: Transport, wait_s: float, total_s: float, nodes: tuple[int, ...], tmp_path: Path
 ) -> None:

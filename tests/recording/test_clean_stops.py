@@ -8,7 +8,6 @@ import pytest
 
 from tests.commands import run_totemviz
 from tests.recording.recordings import DATA, LAB, open_paths
-from tests.sim.older_knet import without_early_link_up
 from totemviz.events.status import State
 from totemviz.examples.recordings import find_recording
 from totemviz.model.narration.clauses import Phraser
@@ -196,9 +195,8 @@ def test_node_that_was_stopped_earlier_isnt_part_of_a_later_failure(tmp_path: Pa
 
 
 @pytest.mark.slow
-@without_early_link_up()
 def test_earlier_stop_isnt_the_only_cause_of_a_later_loss_of_quorum(tmp_path: Path) -> None:
-    faults = "shutdown node=1 at=20s", "flap_link node=5 at=100s"
+    faults = "shutdown node=1 at=20s", "flap_link node=5 downtime=6s at=100s"
     worst, *causes = list_named(open_paths(export_logs(tmp_path, *faults, duration="111s", cluster="--nodes 5")))
     assert (worst.state, worst.node) == (State.NO_QUORUM, 5)
     assert not all(cause.is_planned for cause in causes)

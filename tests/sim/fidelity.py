@@ -3,9 +3,9 @@
 Run `python -m tests.sim.fidelity` to regenerate `data/timing-results.md`, and the manual's page that summarizes it. The
 prose of that page is in `data/timing.md`.
 
-The real values come from recordings of corosync 3.1.7 and pmxcfs 9.1.6, with three or five nodes in network namespaces
-on two shared cores. Deterministic values must agree within 2%, and statistical values within 15%. Values that depend on
-the speed of the machine are shown but not compared.
+The real values come from recordings of corosync 3.1.7, libknet 1.25, and pmxcfs 9.1.6, with three or five nodes in
+network namespaces on two shared cores. Deterministic values must agree within 2%, and statistical values within 15%.
+Values that depend on the speed of the machine are shown but not compared.
 """
 
 import statistics
@@ -17,14 +17,16 @@ from string import Template
 
 import msgspec
 
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS
 from tests.ha.recorded import RECORDINGS_DIRECTORY, TOLERANCE_S
 from tests.ha.recorded import format_table as ha_table
 from tests.interop.qdevice_recorder import load_recording
 from tests.paths import ROOT
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
+from tests.sim.older_knet import without_early_link_up
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
-from tests.sim.runs import find_events, make_lab_cluster, run_cluster, run_lab_cluster, seconds
+from tests.sim.runs import find_events, make_lab_cluster, run_lab_cluster, run_older_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.pmxcfs.effects import ChangeQueued
 from totemviz.protocols.totem.config import Transport
@@ -188,9 +190,7 @@ def run_hung_disk_with_ha(seed: int, *more: do.AnyIntervention) -> World:
     """Run three nodes with HA, and hang C's disk at `HUNG_S`. As in the recording, B has no guest."""
     hang = do.InjectDiskFault(at=seconds(HUNG_S), node=3, fault="stuck")
     ha = HaSpec((1, 3), seconds(0))
-    return run_cluster(
-        HUNG_S + 90, hang, *more, host_model=HostModel.MEASURED, seed=seed, ha=ha, pmxcfs_quirks=PMXCFS_9_1_6
-    )
+    return run_older_cluster(HUNG_S + 90, hang, *more, host_model=HostModel.MEASURED, seed=seed, ha=ha)
 
 
 def measure_after_hang_s(seed: int, kind: type, node: int = 3) -> float:
@@ -227,13 +227,17 @@ def _rings(name: str, after_s: float, node: int | None = None) -> list[tuple[flo
     return [(event.time_ns / 1e9, body.members) for event, body in installed]
 
 
+@without_early_link_up()
 def _idle_disk_s() -> float:
     """Return the seconds from C's blocking to the new membership, on a hung disk with no other writers.
 
     On such a disk, the first ring ID file is written, and only the second one blocks.
     """
     scenario = Scenario(
-        interventions=_make_hung_disk_interventions(3), cluster=make_lab_cluster(), pmxcfs_quirks=PMXCFS_9_1_6
+        interventions=_make_hung_disk_interventions(3),
+        cluster=make_lab_cluster(),
+        quirks=COROSYNC_3_1_QUIRKS,
+        pmxcfs_quirks=PMXCFS_9_1_6,
     )
     world = World(scenario, build_cluster_conf(scenario))
     journal = world.hosts[3].disk.journal

@@ -15,10 +15,11 @@ from typing import NamedTuple
 
 import msgspec
 
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
 from tests.ha import recorded
 from tests.paths import ROOT
 from tests.sim.older_knet import without_early_link_up
-from tests.sim.runs import find_events, run_cluster, seconds
+from tests.sim.runs import find_events, run_older_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.totem.effects import MembershipInstalled
@@ -70,7 +71,7 @@ class Row(NamedTuple):
 def simulate(name: str, seed: int = 1) -> World:
     """Run the scenario of a recording to its end. The result is cached."""
     scenario, conf = load_scenario(RECORDINGS / name / "scenario.toml")
-    world = World(msgspec.structs.replace(scenario, seed=seed), conf)
+    world = World(msgspec.structs.replace(scenario, seed=seed), apply_quirks(conf, COROSYNC_3_1_QUIRKS))
     world.run_until(int(scenario.stop_after))
     return world
 
@@ -280,8 +281,7 @@ def compare_packet_loss() -> Iterator[Row]:
 def compare_short_pauses() -> Iterator[Row]:
     for duration_s, real_count, allowed in ((1, 1, (0.1, 0.7)), (2, 3, (1, 1)), (2.5, 3, (1, 1))):
         pauses = [PauseProcess(at=seconds(at_s), node=3, duration=seconds(duration_s)) for at_s in PAUSE_STARTS_S]
-        with without_early_link_up():
-            worlds = [run_cluster(10, pause) for pause in pauses]
+        worlds = [run_older_cluster(10, pause) for pause in pauses]
         count = sum(bool(find_events(world.timeline, MembershipInstalled, after_s=3)) for world in worlds)
         event = f"Pauses of {duration_s} s that cause a new membership"
         simulated = f"{count} of {len(pauses)}"

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
 from tests.paths import TESTS
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from totemviz.events.logcatalog.matcher import COROSYNC
@@ -74,7 +75,8 @@ CASES: dict[str, tuple[Scenario, float]] = {
 @cache
 def run_case(case: str) -> World:
     scenario, until_s = CASES[case]
-    world = World(msgspec.structs.replace(scenario, pmxcfs_quirks=PMXCFS_9_1_6), load_conf(LAB))
+    conf = apply_quirks(load_conf(LAB), COROSYNC_3_1_QUIRKS)
+    world = World(msgspec.structs.replace(scenario, pmxcfs_quirks=PMXCFS_9_1_6), conf)
     world.run_until(int(seconds(until_s)))
     return world
 

@@ -4,7 +4,9 @@ from collections.abc import Collection
 from functools import cache
 from pathlib import Path
 
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
+from tests.sim.older_knet import without_early_link_up
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
@@ -57,6 +59,12 @@ def run_faults(until_s: float, *faults: str, ha: bool | None = False, **options:
     return world
 
 
+@without_early_link_up()
+def run_older_cluster(until_s: float, *interventions: AnyIntervention, **scenario: object) -> World:
+    """Simulate corosync 3.1.7, libknet 1.25, and pmxcfs 9.1.6, which made most recordings, until `until_s`."""
+    return run_cluster(until_s, *interventions, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6, **scenario)
+
+
 def run_lab_cluster(
     until_s: float,
     *interventions: AnyIntervention,
@@ -68,14 +76,8 @@ def run_lab_cluster(
 
     The recordings of disk faults used knet, and the others used udpu.
     """
-    return run_cluster(
-        until_s,
-        *interventions,
-        cluster=make_lab_cluster(nodes, transport),
-        host_model=HostModel.MEASURED,
-        pmxcfs_quirks=PMXCFS_9_1_6,
-        **scenario,
-    )
+    cluster = make_lab_cluster(nodes, transport)
+    return run_older_cluster(until_s, *interventions, cluster=cluster, host_model=HostModel.MEASURED, **scenario)
 
 
 def find_events[Body](

@@ -15,8 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.paths import TESTS
-from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
-from tests.sim.runs import run_cluster, seconds
+from tests.sim.runs import run_older_cluster, seconds
 from totemviz.protocols.totem.effects import Log
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, MakeDirectory, RestoreLinks, StopClusterServices
@@ -33,7 +32,7 @@ REAL = tomllib.loads((Path(__file__).parent / "data" / "partition-pmxcfs.toml").
 @pytest.fixture(scope="module")
 def world() -> World:
     cut_s = 8.0
-    return run_cluster(
+    return run_older_cluster(
         30,
         CutLinks(at=seconds(cut_s), nodes=(3,)),
         MakeDirectory(at=seconds(cut_s + 7.581), node=1, path="files"),
@@ -42,7 +41,6 @@ def world() -> World:
         StopClusterServices(at=seconds(28), node=1),
         host_model=HostModel.MEASURED,
         cluster=ClusterSpec(conf_text=CONF.read_text()),
-        pmxcfs_quirks=PMXCFS_9_1_6,
     )
 
 

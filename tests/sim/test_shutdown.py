@@ -4,12 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import find_events, run_cluster, run_faults, seconds
 from totemviz.events.events import LrmStateChanged, NodeBooted, NodeFenced, NodePoweredOff, ProcessKilled
 from totemviz.events.status import State, Status
 from totemviz.session.storage.serialize import restore_session
-from totemviz.sim.interventions import PauseProcess, RestartService, ShutDownNode
+from totemviz.sim.interventions import CutPower, PauseProcess, RestartService, ShutDownNode
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.sim.world import World
 
@@ -72,7 +71,16 @@ def test_reboot_is_forced_after_30_minutes(fault, boots_s):
 
 
 @pytest.mark.slow
-@without_early_link_up()
-def test_reboot_that_version_2_5_saved_keeps_its_event_ids_and_step_counts():
+def test_reboot_that_version_2_5_saved_opens_whole_and_warns_that_it_might_differ():
     session = restore_session(*load_scenario(Path(__file__).parent / "data" / "reboot-saved-by-2.5.toml"))
-    assert not session.restore_warning
+    reboot, power_loss = session.scenario.interventions
+    assert (type(reboot), reboot.at, reboot.node, reboot.reboot) == (ShutDownNode, seconds(25), 1, True)
+    assert (type(power_loss), power_loss.at, power_loss.node) == (CutPower, seconds(225), 2)
+    assert session.cursor_time_ns == seconds(227)
+
+    assert list_times_s(session.world, NodePoweredOff) == [40, 225]
+    assert list_times_s(session.world, NodeBooted) == [100]
+    assert not list_times_s(session.world, NodeFenced)
+    assert session.cursor.state.guests["vm:110"].runs_on == (1,)
+    # The links of the rebooted node come up earlier than in version 2.5, which changes the later event IDs.
+    assert "simulator has changed" in session.restore_warning

@@ -98,7 +98,7 @@ def lose_a_write() -> Run:
     return Run(30, *UNSHARED, do.StartNode(at=at(20), node=1))
 
 
-def make_busy_world() -> World:
+def make_busy_world(*later: do.AnyIntervention) -> World:
     """Create a world in which files are created, renamed, and deleted, partly while node C is down."""
 
     def at(second: float) -> Duration:
@@ -113,6 +113,7 @@ def make_busy_world() -> World:
             do.DeleteFile(at=at(13), node=1, path="datacenter.cfg"),
             do.RenameFile(at=at(14), node=1, path="new/1", to="new/2"),
             do.StartNode(at=at(15), node=3),
+            *later,
         )
     )
     return World(scenario, build_cluster_conf(scenario))

@@ -6,7 +6,6 @@ from random import Random
 import pytest
 
 from tests.model.state.runs import make_busy_world
-from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import run_cluster
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.queries.timers import list_running_timers
@@ -31,6 +30,8 @@ EXACT_TIMERS = [name for name in ALL_TIMERS if name not in APPROXIMATE_TIMERS]
 """Timers that are exact even while a handler waits for a disk, and in the rotation after a hold."""
 
 UNTIL_NS = 20_000_000_000
+LATE_PARTITION = do.CutLinks(at=Duration(16 * SECOND), nodes=(2,))
+"""Keeps the join and consensus timers running for long enough to be sampled."""
 
 
 def make_faulty_world(model: HostModel) -> World:
@@ -58,7 +59,7 @@ def make_faulty_world(model: HostModel) -> World:
 @pytest.mark.parametrize(
     ("world", "names", "least"),
     [
-        pytest.param(make_busy_world, ALL_TIMERS, 20, id="busy"),
+        pytest.param(lambda: make_busy_world(LATE_PARTITION), ALL_TIMERS, 20, id="busy"),
         pytest.param(lambda: make_faulty_world(HostModel.MEASURED), EXACT_TIMERS, 4, id="troubled, measured"),
         pytest.param(
             lambda: make_faulty_world(HostModel.ARTICLE),
@@ -69,7 +70,6 @@ def make_faulty_world(model: HostModel) -> World:
         ),
     ],
 )
-@without_early_link_up()
 def test_derived_deadlines_match_daemons(world, names, least):
     world = world()
     cursor = Cursor(world.timeline)
