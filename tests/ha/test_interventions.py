@@ -7,6 +7,7 @@ from totemviz.events import events as ev
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.event_text import describe_event
 from totemviz.protocols.ha.file_formats import CRM_COMMANDS_PATH, RESOURCES_PATH, parse_resources
+from totemviz.protocols.pmxcfs.process_context import PmxcfsQuirks
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, ScenarioError, build_cluster_conf, validate_scenario
 from totemviz.sim.scenario_files import parse_scenario
@@ -36,6 +37,7 @@ def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_update
         do.InjectDiskFault(at=seconds(10), node=3, fault="full"),
         do.RestartService(at=seconds(45), node=3),
         ha=GUEST_ON_EACH_NODE,
+        pmxcfs_quirks=PmxcfsQuirks(writers_hang_in_error_mode=True),
     )
     updates = [event for event, _ in find_events(world.timeline, ev.WatchdogFed) if event.node == 3]
     [(report, _)] = find_events(world.timeline, ev.LrmStateChanged, after_s=10)
