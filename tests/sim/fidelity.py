@@ -23,7 +23,6 @@ from tests.ha.recorded import format_table as ha_table
 from tests.interop.qdevice_recorder import load_recording
 from tests.paths import ROOT
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
-from tests.sim.older_knet import without_early_link_up
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
 from tests.sim.runs import find_events, make_lab_cluster, run_lab_cluster, run_older_cluster, seconds
@@ -227,7 +226,6 @@ def _rings(name: str, after_s: float, node: int | None = None) -> list[tuple[flo
     return [(event.time_ns / 1e9, body.members) for event, body in installed]
 
 
-@without_early_link_up()
 def _idle_disk_s() -> float:
     """Return the seconds from C's blocking to the new membership, on a hung disk with no other writers.
 

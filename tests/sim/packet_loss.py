@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
 from tests.paths import ROOT
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
-from tests.sim.older_knet import without_early_link_up
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import HostLinkChanged
@@ -65,12 +64,13 @@ def read_real_row(nodes: int, percent: int) -> Figures:
     return combine([Figures(int(run["links_down"]), int(run["no_quorum_s"])) for run in matching])
 
 
-@without_early_link_up()
 def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
     """Simulate one run as `run --headless` does. The memory is the peak of this process."""
     faults = (f"loss percent={percent} at={LOSS_START_S}s", f"loss percent=0 at={LOSS_END_S}s")
     scenario, conf = build_scenario(ClusterOptions(nodes=nodes, ha=False, fault=faults, seed=seed))
-    scenario = replace(scenario, idle_writes=False, pmxcfs_quirks=PMXCFS_9_1_6)  # The real nodes had no LRM.
+    scenario = replace(
+        scenario, idle_writes=False, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6
+    )  # The real nodes had no LRM.
     simulation = create_simulation(scenario, apply_quirks(conf, COROSYNC_3_1_QUIRKS))
     Run(simulation).advance("230s").outcome()
 

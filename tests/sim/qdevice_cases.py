@@ -18,7 +18,7 @@ from tests.interop.qdevice_recorder import (
     load_recording,
     parse_node_groups,
 )
-from tests.sim.older_knet import without_early_link_up
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from tests.sim.runs import find_events, seconds
 from totemviz.protocols.corosync.conf import parse
 from totemviz.protocols.totem.effects import Log
@@ -70,13 +70,13 @@ def get_verdict(world: World, node: int, since_s: float) -> QuorumOutcome:
 
 
 @cache
-@without_early_link_up()
 def simulate_case(case: str, phase_s: int) -> list[list[QuorumOutcome]]:
     """Simulate a case, and return the quorum state of each node after each action."""
     cluster, _, actions = case.partition(": ")
     nodes, algorithm = cluster.split()
     conf = apply_quirks(parse(build_conf(int(nodes), algorithm), "home"), COROSYNC_3_1_QUIRKS)
-    world = World(Scenario(start=StartSpec(pmxcfs_delay=seconds(10**6))), conf)
+    start = StartSpec(pmxcfs_delay=seconds(10**6))
+    world = World(Scenario(start=start, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6), conf)
     now_s = START_S + phase_s
     verdicts: list[list[QuorumOutcome]] = []
     cuts: list[list[tuple[int, int]]] = []

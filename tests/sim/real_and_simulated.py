@@ -15,10 +15,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
 from tests.ha import recorded
 from tests.paths import ROOT
-from tests.sim.older_knet import without_early_link_up
 from tests.sim.runs import find_events, run_older_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.pmxcfs.linux_errno import Errno
@@ -67,11 +65,10 @@ class Row(NamedTuple):
 
 
 @cache
-@without_early_link_up()
 def simulate(name: str, seed: int = 1) -> World:
     """Run the scenario of a recording to its end. The result is cached."""
     scenario, conf = load_scenario(RECORDINGS / name / "scenario.toml")
-    world = World(msgspec.structs.replace(scenario, seed=seed), apply_quirks(conf, COROSYNC_3_1_QUIRKS))
+    world = World(msgspec.structs.replace(scenario, seed=seed), conf)
     world.run_until(int(scenario.stop_after))
     return world
 

@@ -76,7 +76,7 @@ CASES: dict[str, tuple[Scenario, float]] = {
 def run_case(case: str) -> World:
     scenario, until_s = CASES[case]
     conf = apply_quirks(load_conf(LAB), COROSYNC_3_1_QUIRKS)
-    world = World(msgspec.structs.replace(scenario, pmxcfs_quirks=PMXCFS_9_1_6), conf)
+    world = World(msgspec.structs.replace(scenario, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6), conf)
     world.run_until(int(seconds(until_s)))
     return world
 

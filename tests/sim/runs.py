@@ -6,7 +6,6 @@ from pathlib import Path
 
 from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
-from tests.sim.older_knet import without_early_link_up
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
@@ -59,7 +58,6 @@ def run_faults(until_s: float, *faults: str, ha: bool | None = False, **options:
     return world
 
 
-@without_early_link_up()
 def run_older_cluster(until_s: float, *interventions: AnyIntervention, **scenario: object) -> World:
     """Simulate corosync 3.1.7, libknet 1.25, and pmxcfs 9.1.6, which made most recordings, until `until_s`."""
     return run_cluster(until_s, *interventions, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6, **scenario)

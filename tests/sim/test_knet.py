@@ -5,8 +5,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from tests.sim.older_knet import without_early_link_up
-from tests.sim.runs import find_events, run_cluster, seconds
+from tests.sim.runs import find_events, run_cluster, run_older_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.corosync.conf import parse
 from totemviz.protocols.corosync.effects import QuorumChanged
@@ -95,9 +94,8 @@ def test_one_pong_is_enough_if_the_peer_keeps_sending() -> None:
     assert 0 < min(up_s - down_s for (_, down_s), (_, up_s) in outages) < 0.8
 
 
-@without_early_link_up()
 def test_packet_loss_takes_links_down() -> None:
-    world = run_cluster(30, do.SetPacketLoss(at=seconds(3), target=3, percent=8))
+    world = run_older_cluster(30, do.SetPacketLoss(at=seconds(3), target=3, percent=8))
     changes = [list_link_changes(world, *link) for link in ((1, 3), (3, 1), (2, 3), (3, 2))]
     outages = [outage for link in changes for outage in zip(link[::2], link[1::2], strict=False)]
     assert min(up_s - down_s for (_, down_s), (_, up_s) in outages) == pytest.approx(1.6, abs=0.01)
@@ -107,10 +105,9 @@ def test_packet_loss_takes_links_down() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_monitoring", [True, False])
-@without_early_link_up()
 def test_paused_node_keeps_quorum_because_knet_discards_the_old_joins(has_monitoring: bool) -> None:
     pause = do.PauseProcess(at=seconds(3), node=3, duration=seconds(12))
-    world = run_cluster(18, pause, network=NetworkSpec(link_monitoring=has_monitoring))
+    world = run_older_cluster(18, pause, network=NetworkSpec(link_monitoring=has_monitoring))
     lost_quorum = any(not body.quorate for _, body in find_events(world.timeline, QuorumChanged, 3, after_s=3))
     assert lost_quorum is not has_monitoring
     if has_monitoring:

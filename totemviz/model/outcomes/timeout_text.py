@@ -20,7 +20,7 @@ def explain_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iterator[s
     links = find_lingering_links(state.spans)
     first_timeouts = {span.roots: span for span in reversed(select_spans(periods, State.TOKEN_TIMEOUT))}
     if first_timeouts and all(links.get(timeout.id) for timeout in first_timeouts.values()):
-        yield "the token timed out after corosync resumed, because knet needed several pings to bring its links back up"
+        yield "the token timed out after corosync resumed, because knet first had to bring its links back up"
     expiries = [span for span in select_spans(periods, State.WATCHDOG_EXPIRED) if span.id in state.long_timeouts_ms]
     total_ms = max((state.long_timeouts_ms[expiry.id] for expiry in expiries), default=0)
     if expiries and not _was_network_unstable(state, expiries[0].start_ns):

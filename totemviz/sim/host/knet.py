@@ -76,7 +76,9 @@ class KnetLinkMonitor:
     starts, and `check_links` after anything that might affect a link. The monitor records each change as an event.
     """
 
-    def __init__(self, world: KnetEnvironment) -> None:
+    def __init__(self, world: KnetEnvironment, *, has_early_link_up: bool) -> None:
+        self._has_early_link_up = has_early_link_up
+        """Whether a Totem packet can bring up a link, as it can since knet 1.27."""
         self._world = world
         self._links = world.conf.links
         self._first_ping_ns: dict[int, int] = {}
@@ -131,6 +133,8 @@ class KnetLinkMonitor:
 
     def receive_data(self, node: int, host: int) -> None:
         """Let a Totem packet from `host` bring up the link that carried it. `node` has no link to `host` that is up."""
+        if not self._has_early_link_up:
+            return
         own_heartbeats = self._heartbeats.get(node, {}).get(host)
         link = self._find_best_link(host, node)
         if own_heartbeats is not None and link is not None:
