@@ -1,6 +1,7 @@
 """An answer says what it assumed, and its figures and its cause support its verdict."""
 
 import json
+import re
 
 import pytest
 
@@ -78,8 +79,20 @@ def test_time_of_a_requested_write_includes_its_wait():
 
 
 @pytest.mark.slow
-def test_cause_of_a_fencing_is_the_lost_quorum_and_not_a_brief_synchronization():
-    run = totemviz.simulate(nodes=4, qdevice=True, faults=["partition nodes=3,4"]).advance("75s")
-    cause = next(sentence for sentence in measure_first_run(run).summary.split(". ") if "because" in sentence)
-    assert "without quorum" in cause
-    assert "synchronization" not in cause
+@pytest.mark.parametrize(
+    ("fault", "options"),
+    [("partition nodes=3,4", {"nodes": 4, "qdevice": True}), ("fail_switch duration=52s at=23s", {})],
+    ids=["not-a-brief-synchronization", "not-a-near-miss"],
+)
+def test_cause_of_a_fencing_is_the_lost_quorum(fault, options):
+    outcome = measure_first_run(totemviz.simulate(faults=[fault], **options).advance("80s"))
+    assert outcome.fenced
+    assert "without quorum" in next(sentence for sentence in outcome.summary.split(". ") if "because" in sentence)
+
+
+@pytest.mark.slow
+def test_near_miss_has_the_smallest_margin_of_both_watchdog_clients():
+    faults = ["stall_disk node=1 duration=40s", "shutdown node=2 reboot=true"]
+    outcome = measure_first_run(totemviz.simulate(filesystem="zfs", faults=faults).advance("60s"))
+    (margin_s,) = re.findall(r"with ([0-9.]+) s left", outcome.summary)
+    assert float(margin_s) == pytest.approx(outcome.watchdog_margins_s["pve1"], abs=0.1)

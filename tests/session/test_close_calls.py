@@ -63,6 +63,19 @@ def test_repeats_stop_after_eight_runs_or_at_another_fencing():
     assert find_second_run([first, closer, make_outcome()]) is None
 
 
+def test_worse_result_includes_the_nodes_of_the_first_run_and_the_remaining_risk():
+    runs = [make_outcome(watchdog_margin_s=1, fenced=(name,)) for name in ("pve3", "pve1")]
+    worse_result, remark = describe_verdict(runs)
+    assert "pve1 and pve3" in worse_result
+    assert "more nodes" in remark
+
+
+def test_repeats_that_end_during_a_countdown_do_not_reassure():
+    runs = [make_outcome(watchdog_margin_s=20, pending_resets_s={"pve3": 31})] * 8
+    assert not judge_runs(runs).is_complete
+    assert "worse" not in describe_verdict(runs).remark
+
+
 def test_second_run_can_be_worse_without_a_fencing():
     runs = [make_outcome(watchdog_margin_s=10), make_outcome(without_quorum_s={"pve2": 3}), make_outcome()]
     assert find_second_run(runs) == 1

@@ -71,11 +71,12 @@ def is_close_call(outcome: Outcome) -> bool:
 def needs_repeat(outcomes: Sequence[Outcome]) -> bool:
     """Return whether the first run is a close call that the repeats so far haven't settled."""
     first, *repeats = outcomes
-    has_other_fencing = any(_fences_another_node(first, repeat) for repeat in repeats)
+    has_other_fencing = any(fences_another_node(first, repeat) for repeat in repeats)
     return is_close_call(first) and not has_other_fencing and len(outcomes) < MAX_RUNS
 
 
-def _fences_another_node(first: Outcome, repeat: Outcome) -> bool:
+def fences_another_node(first: Outcome, repeat: Outcome) -> bool:
+    """Return whether a repeat has fenced a node that the first run hasn't."""
     return not set(repeat.fenced).issubset(first.fenced)
 
 
@@ -89,7 +90,7 @@ def select_judged_runs(outcomes: Sequence[Outcome]) -> Sequence[Outcome]:
 
 def is_worse(first: Outcome, repeat: Outcome) -> bool:
     """Return whether a repeat has fenced another node, or has otherwise ended worse than the first run."""
-    return _fences_another_node(first, repeat) or classify_ending(repeat) > classify_ending(first)
+    return fences_another_node(first, repeat) or classify_ending(repeat) > classify_ending(first)
 
 
 def find_second_run(outcomes: Sequence[Outcome]) -> int | None:
@@ -104,10 +105,11 @@ def judge_runs(outcomes: Sequence[Outcome]) -> Verdict:
     runs = select_judged_runs(outcomes)
     first = runs[0]
     assert first.verdict is not None
+    was_cut_short = is_close_call(first) and any(run.pending_resets_s for run in runs)
     return replace(
         first.verdict,
         fenced=tuple(name for name in first.letters if any(name in run.fenced for run in runs)),
         runs=len(runs),
-        is_complete=not needs_repeat(runs),
+        is_complete=not needs_repeat(runs) and not was_cut_short,
         watchdog_margin_s=min((run.watchdog_margin_s for run in runs if run.watchdog_margin_s), default=None),
     )

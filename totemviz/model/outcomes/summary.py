@@ -283,7 +283,8 @@ def _choose_intermediate(log: SpanLog, intermediates: Sequence[Span], *, has_one
     A hidden cause is preferred, unless the chain has left it behind. Otherwise, the worst intermediate cause is used if
     there is only one root cause.
     """
-    informative = [period for period in intermediates if _is_informative(log, period)]
+    # A near miss is a countdown that was stopped in time, so nothing has followed from it.
+    informative = [period for period in intermediates if _is_informative(log, period) and not period.is_near_miss]
     hidden_groups = group_by_state(period for period in informative if period.row.is_hidden_cause)
     named = [period for group in hidden_groups if not _is_superseded(log, group, informative) for period in group]
     if not named and has_one_root:

@@ -18,7 +18,8 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         is_close_call: Whether the first run might have ended worse with other timing. If so, timing that wasn't tried
             might also fence a node that isn't in `fenced`.
         runs: The number of runs, which is 1 to 8.
-        is_complete: Whether all repeats were made. They can be interrupted, or be too long to simulate.
+        is_complete: Whether all repeats were completed. They can be interrupted, be too long to simulate, or reach
+            their stop time while a watchdog is counting down.
         watchdog_margin_s: The least time that a surviving watchdog had left in any run, or None if there was none.
         observed_s: For how long an intermittent fault that still continues was observed, or None if there is none.
         seed: The seed of the second run, or None if it is that of the first run.
@@ -40,7 +41,7 @@ class VerdictText(NamedTuple):
 
     Attributes:
         worse_result: A sentence about the second run, such as "pve3 can be fenced.", or "" if there is none.
-        remark: Otherwise, a sentence about the repeats.
+        remark: What else the user should know about the repeats, or "".
     """
 
     worse_result: str = ""
@@ -50,7 +51,7 @@ class VerdictText(NamedTuple):
         """Return the whole answer, given the result of `describe_observation` and the sentences about the first run."""
         if self.worse_result:
             source = "That result comes from a second run with other timing, and the rest describes the first run."
-            parts = [self.worse_result, observation, source, *sentences]
+            parts = [self.worse_result, observation, source, *sentences, self.remark]
         else:
             parts = [*sentences[:1], observation, *sentences[1:], self.remark]
         return list(filter(None, parts))

@@ -4,7 +4,13 @@ from collections.abc import Callable, Sequence
 
 from totemviz.formatting import format_count, format_round_duration, join_clauses
 from totemviz.model.narration.formatting import format_sentence, name_nodes
-from totemviz.model.outcomes.close_calls import CLOSE_CALL_S, find_second_run, judge_runs
+from totemviz.model.outcomes.close_calls import (
+    CLOSE_CALL_S,
+    fences_another_node,
+    find_second_run,
+    is_close_call,
+    judge_runs,
+)
 from totemviz.model.outcomes.outcome import Outcome, describe_broken_guarantees, format_time, list_broken_guarantees
 from totemviz.model.outcomes.verdict import Verdict, VerdictText
 from totemviz.units import MINUTE, SECOND
@@ -13,7 +19,12 @@ from totemviz.units import MINUTE, SECOND
 def describe_verdict(outcomes: Sequence[Outcome], label: Callable[[str], str] = str) -> VerdictText:
     """Describe the repeats of a run, given as for `judge_runs`. `label` converts a host name to display text."""
     if (index := find_second_run(outcomes)) is not None:
-        return VerdictText(worse_result=_describe_worse_result(outcomes[0], outcomes[index], label))
+        second = outcomes[index]
+        has_open_risk = fences_another_node(outcomes[0], second) and is_close_call(second)
+        remark = (
+            "The repeats stopped at the first further fencing, so more nodes might be at risk." if has_open_risk else ""
+        )
+        return VerdictText(_describe_worse_result(outcomes[0], second, label), remark)
     return VerdictText(remark=_describe_repeats(judge_runs(outcomes)))
 
 
@@ -33,10 +44,12 @@ def _describe_repeats(verdict: Verdict) -> str:
     if not verdict.is_complete:
         return "This was a close call, and its repeats with other timing weren't completed."
     repeats = format_count(verdict.runs - 1, "repeat")
-    remark = f"This was a close call, but none of its {repeats} with other timing ended worse."
-    if verdict.watchdog_margin_s is not None and verdict.watchdog_margin_s < CLOSE_CALL_S:
-        remark += f" In the closest run, a watchdog had {format_time(verdict.watchdog_margin_s)} left."
-    return remark
+    if verdict.watchdog_margin_s is None or verdict.watchdog_margin_s >= CLOSE_CALL_S:
+        return f"This counts as a close call, but none of its {repeats} with other timing ended worse."
+    return (
+        f"This was a close call. None of its {repeats} with other timing ended worse, but a watchdog had only "
+        f"{format_time(verdict.watchdog_margin_s)} left, so a real node might be fenced."
+    )
 
 
 def _describe_worse_result(first: Outcome, second: Outcome, label: Callable[[str], str]) -> str:
@@ -46,8 +59,9 @@ def _describe_worse_result(first: Outcome, second: Outcome, label: Callable[[str
         clauses.append(describe_broken_guarantees(broken, verb="can be"))
     if "split_brain" in second.states_s and "split_brain" not in first.states_s:
         clauses.append("several partitions can have quorum at the same time")
+    fenced = [name for name in first.letters if name in first.fenced or name in second.fenced]
     harms = (
-        (second.fenced, first.fenced, "can be fenced"),
+        (fenced, first.fenced, "can be fenced"),
         (second.pending_resets_s, first.pending_resets_s, "can end with a watchdog counting down"),
         (second.inquorate, first.inquorate, "can end without quorum"),
         (second.without_quorum_s, first.without_quorum_s, "can lose quorum"),

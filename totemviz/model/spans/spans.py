@@ -70,6 +70,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
         next_detail: The detail in the report that ended the span.
         ended_by: The IDs of the spans that led to the end, such as a repair.
         was_interrupted: Whether the span ended only because its node's corosync was stopped on request.
+        earlier_margin_ns: The least time that was left when a report postponed the deadline, or None.
     """
 
     id: EventId
@@ -88,6 +89,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
     next_detail: str = ""
     ended_by: tuple[EventId, ...] = ()
     was_interrupted: bool = False
+    earlier_margin_ns: int | None = None
 
     @property
     def state(self) -> State:
@@ -171,10 +173,17 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def margin_ns(self) -> int:
-        """The time left until the deadline when the part recovered, or 0 if it didn't recover in time."""
+        """The least time that was left until the deadline, or 0 if the part didn't recover in time."""
         if not self.has_recovered or self.status.deadline_ns is None or self.end_ns is None:
             return 0
-        return max(0, self.status.deadline_ns - self.end_ns)
+        return self.measure_margin_ns(self.end_ns) or 0
+
+    def measure_margin_ns(self, now_ns: int) -> int | None:
+        """Return the least time that has been left until a deadline up to `now_ns`, or None if there was none."""
+        margins_ns = [] if self.earlier_margin_ns is None else [self.earlier_margin_ns]
+        if self.status.deadline_ns is not None:
+            margins_ns.append(max(0, self.status.deadline_ns - now_ns))
+        return min(margins_ns, default=None)
 
     @property
     def notable_ns(self) -> int:
@@ -340,7 +349,9 @@ class SpanLog:
         previous = self.get_current(*span.key)
         if previous is not None:
             if _is_continuation(previous.status, span.status):
-                self._spans[previous.id] = replace(previous, status=span.status)
+                # For example, one of a watchdog's two clients can update it while the other is still overdue.
+                margin_ns = previous.measure_margin_ns(span.start_ns) if previous.row.near_miss else None
+                self._spans[previous.id] = replace(previous, status=span.status, earlier_margin_ns=margin_ns)
                 return
             self._end(previous, span)
         self._open[span.key] = span.id

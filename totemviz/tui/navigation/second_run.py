@@ -42,6 +42,8 @@ class SecondRunController:
         self._is_canceled = False
         self._is_working = False
         self._opened: Branch | None = None
+        self._opened_at_ns = 0
+        """The start of the second run's experiment. Any later experiment in that branch is a new question."""
 
     def _find_place(self) -> tuple[Branch, Moment] | None:
         """Return the branch and the moment of the outcome on the screen, or None if there is none to test."""
@@ -51,7 +53,8 @@ class SecondRunController:
             return None
         if step is None or step.experiment is None or step.experiment.is_brief:
             return None
-        return workspace.session.branch, step.moment
+        is_second_run = workspace.session.branch is self._opened and step.experiment.start_ns <= self._opened_at_ns
+        return None if is_second_run else (workspace.session.branch, step.moment)
 
     @property
     def _is_shown(self) -> bool:
@@ -151,6 +154,7 @@ class SecondRunController:
 
         def on_opened(branch: Branch) -> None:
             self._opened = branch
+            self._opened_at_ns = workspace.session.cursor_time_ns
             workspace.show_notice(f"This is the second run. Press {step} to step, or {back} to go back.")
 
         workspace.playback.pause()
