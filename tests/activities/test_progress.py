@@ -185,7 +185,10 @@ def test_record_that_no_longer_fits_continues_at_its_step_in_a_new_run(tmp_path:
     assert old in file.read_text()
     file.write_text(file.read_text().replace(old, new))
     resumed = progress.resume(run.lesson)
-    assert (resumed.index, resumed.phase, progress.resume_notice) == (1, Phase.PREDICT, "")
+    has_valid_prediction = old != '"1": 0'
+    phase = Phase.TASK if has_valid_prediction else Phase.PREDICT
+    assert (resumed.index, resumed.phase, progress.resume_notice) == (1, phase, "")
+    assert (resumed.predictions == run.predictions) is has_valid_prediction
     assert resumed.session.scenario.seed == 7
 
 
@@ -240,7 +243,8 @@ def test_revised_lesson_stops_at_a_step_that_cannot_be_solved(tmp_path: Path) ->
     first, second, *others = old.lesson.steps
     revised = replace(old.lesson, revision=2, steps=(first, replace(second, solution=()), *others))
     new = progress.resume(revised)
-    assert (new.index, new.phase, bool(progress.resume_notice)) == (1, Phase.PREDICT, True)
+    assert (new.index, new.phase, bool(progress.resume_notice)) == (1, Phase.TASK, True)
+    assert new.predictions == old.predictions
 
 
 @pytest.mark.slow

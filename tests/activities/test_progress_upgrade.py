@@ -226,3 +226,14 @@ def test_lesson_whose_events_have_moved_is_played_again(tmp_path):
         event["id"] -= 100
     path.write_text(json.dumps(document))
     assert progress.resume(lesson).named_events == expected
+
+
+@pytest.mark.slow
+def test_lesson_that_is_played_again_keeps_a_wrong_prediction(tmp_path):
+    progress = open_release(tmp_path, "3.0", "watchdog")
+    path = progress.get_path("watchdog")
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"predictions": {"0": 1}}))
+    run = progress.resume(find_lesson("watchdog"))
+    assert not run.lesson.steps[0].predict.grade(1, run.named_events)
+    progress.save(run)
+    assert ProgressStore(tmp_path).records["watchdog"].predictions == {0: 1}

@@ -1,6 +1,6 @@
 """The record of a learner's progress in a lesson, and how the lesson resumes from it, even after an edit."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import SequenceMatcher, get_close_matches
 
 import msgspec
@@ -85,7 +85,8 @@ def make_record(run: LessonRun, previous: ProgressRecord) -> ProgressRecord:
 def resume_run_job(lesson: Lesson, record: ProgressRecord) -> Job[tuple[LessonRun, bool]]:
     """Return a job that opens a lesson at the record's step, or else at the nearest earlier step that still exists.
 
-    If the saved run no longer fits the lesson, the earlier steps are solved in a new run.
+    If the saved run no longer fits the lesson, the earlier steps are solved in a new run, which gets the learner's
+    predictions.
 
     Returns:
         The run, and whether it is at the record's step.
@@ -97,6 +98,7 @@ def resume_run_job(lesson: Lesson, record: ProgressRecord) -> Job[tuple[LessonRu
     )
     nearest = max((index for index in new_indexes if index <= record.completed_steps), default=-1)
     run = yield from _play_until(lesson, new_indexes.get(nearest, 0))
+    run.restore_predictions(dict(_iter_valid_predictions(lesson, record, new_indexes)))
     return run, run.index >= new_indexes.get(record.completed_steps, len(lesson.steps))
 
 
@@ -131,6 +133,17 @@ def _play_until(lesson: Lesson, index: int) -> Job[LessonRun]:
     return (yield from _play_until(lesson, run.index))  # Start again, because the failed solution changed the cluster.
 
 
+def _iter_valid_predictions(
+    lesson: Lesson, record: ProgressRecord, new_indexes: Mapping[int, int]
+) -> Iterator[tuple[int, QuizAnswer]]:
+    """Yield the new step index and the answer for each saved prediction that still fits its question."""
+    for old_index, new_index in new_indexes.items():
+        question = lesson.steps[new_index].predict
+        answer = record.predictions.get(old_index)
+        if question is not None and answer is not None and question.is_valid_answer(answer):
+            yield new_index, answer
+
+
 def _has_valid_predictions(lesson: Lesson, record: ProgressRecord) -> bool:
     """Return whether a record has a valid prediction for each step so far. Only the current one can be missing."""
     for index, step in enumerate(lesson.steps[: record.completed_steps + 1]):
@@ -161,7 +174,8 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
         except ScenarioError, ConfError:
             return None
         # A run from an earlier version has old bugs, which the lesson's text doesn't describe.
-        source, _ = switch_off(source, lesson.conf, source.old_bugs - lesson.scenario.old_bugs)
+        if old_bugs := source.old_bugs - lesson.scenario.old_bugs:
+            source, _ = switch_off(source, lesson.conf, old_bugs)
         as_authored = msgspec.structs.replace(
             source, interventions=lesson.scenario.interventions, host_model=lesson.scenario.host_model
         )

@@ -130,6 +130,12 @@ class LessonRun(LessonState):
             session.cursor.move_to(len(session.timeline) - 1)
         return cls(lesson, session, progress)
 
+    def restore_predictions(self, predictions: dict[int, QuizAnswer]) -> None:
+        """Take over valid predictions from an earlier run, by step index. Their questions aren't asked again."""
+        self.predictions.update(predictions)
+        if self.phase is Phase.PREDICT and self.index in predictions:
+            self._enter_phase(after=self.phase)
+
     def snapshot(self) -> Callable[[], LessonRun]:
         """Return a function that creates an independent copy of the run at its current step and cursor position.
 
