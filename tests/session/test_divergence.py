@@ -164,3 +164,18 @@ def test_branch_keeps_its_actions_if_its_parent_has_fewer_events(monkeypatch, ha
     assert reopened.branch.is_fork, "the branches still share their events, which counts for the event limit"
     run_job(undo_job(reopened))
     assert "restart" not in [action for _, action in list_actions(reopened.branch)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_changed", [False, True])
+def test_end_of_a_branch_reveals_a_change_and_the_cursor_keeps_its_event(monkeypatch, has_changed):
+    session = restore_session(*resolve_scenario(Scenario(), ""))
+    start = session.moment
+    session.intervene(CutPower(node=3))
+    session.advance(SECOND)
+    session.seek_exactly(start)
+    saved = serialize_session(session)
+    if has_changed:
+        monkeypatch.setattr(CutPower, "apply", lambda *_: None)
+    reopened = reopen(saved)
+    assert (bool(reopened.warning), reopened.moment) == (has_changed, start)

@@ -303,7 +303,7 @@ def _strip_positions(scenario: Scenario) -> Scenario:
         return scenario
     replace = msgspec.structs.replace
     branches = tuple(
-        replace(branch, position=-1, position_time=None, cursor_time=None, until=Duration(0))
+        replace(branch, position=-1, position_time=None, cursor_time=None, until=Duration(0), event_count=None)
         for branch in saved.branches
     )
     return replace(scenario, session=SavedSession(branches=branches, breakpoints=saved.breakpoints, talk=saved.talk))

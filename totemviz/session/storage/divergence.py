@@ -1,7 +1,8 @@
 """Finds out whether the replay of a saved run took the course that it had when it was saved.
 
-A saved run has no events, but its actions and cursors each have a time and an event ID. These pairs are its *marks*. If
-another version of the simulator has the same ID at the same time, the run counts as the same up to that mark.
+A saved run has no events, but its actions, its cursors, and the ends of its branches each have a time and an event ID.
+These pairs are its *marks*. If another version of the simulator has the same ID at the same time, the run counts as the
+same up to that mark.
 """
 
 from collections.abc import Sequence
@@ -21,7 +22,7 @@ from totemviz.sim.scenario import SavedBranch, Scenario
 
 
 class Mark(NamedTuple):
-    """The time of a saved action or cursor, and whether the replay has the saved event ID there."""
+    """The time of a saved action, cursor, or end of a branch, and whether the replay has the saved event ID there."""
 
     time_ns: int
     is_reproduced: bool
@@ -39,7 +40,14 @@ def check_marks(branch: Branch, saved: SavedBranch) -> list[Mark]:
         exists = saved.position < len(branch.timeline)
         is_reproduced = exists and branch.timeline[saved.position].time_ns == saved.position_time
         marks.append(Mark(int(saved.cursor_time or saved.position_time or 0), is_reproduced))
+    if saved.event_count is not None:
+        marks.append(Mark(int(saved.until), count_events_before(branch, saved.until) == saved.event_count))
     return sorted(marks)
+
+
+def count_events_before(branch: Branch, time_ns: int) -> int:
+    """Return the number of a branch's events that are earlier than `time_ns`."""
+    return branch.timeline.position_at(time_ns - 1) + 1
 
 
 def find_confirmed_time_ns(marks: Sequence[Mark]) -> int:
@@ -94,6 +102,7 @@ def renumber_job(scenario: Scenario, conf: CorosyncConf) -> Job[Scenario | None]
             branch,
             forked_at=_shift_id(branch.forked_at, shift),
             position=_shift_id(branch.position, shift),
+            event_count=None if branch.event_count is None else _shift_id(branch.event_count, shift),
             interventions=tuple(_shift_action(action, shift) for action in branch.interventions),
         )
         for branch in saved_session.branches

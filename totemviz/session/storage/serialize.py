@@ -21,6 +21,7 @@ from totemviz.session.standby import Standby
 from totemviz.session.storage.divergence import (
     Mark,
     check_marks,
+    count_events_before,
     find_confirmed_time_ns,
     find_fork_position,
     renumber_job,
@@ -61,6 +62,7 @@ def serialize_session(session: Simulation) -> Scenario:
                 position_time=Duration(branch.cursor.state.time_ns),
                 cursor_time=Duration(time_ns) if is_between_events else None,
                 until=Duration(branch.world.now_ns),
+                event_count=count_events_before(branch, branch.world.now_ns),
                 host_model=None if is_root else scenario.host_model,
                 seed=None if scenario.seed == session.branch_tree.branches[0].scenario.seed else scenario.seed,
                 interventions=() if is_root else scenario.interventions,
@@ -239,10 +241,10 @@ def _restore_branch_job(
     branch.is_what_if = saved.is_what_if
     branch.created_by_intervention = saved.created_by_intervention
     yield from run_world_job(branch.world, int(saved.until))
-    if all(mark.is_reproduced for mark in check_marks(branch, saved)):
+    saved_ns = int(saved.cursor_time or saved.position_time or 0)
+    if all(mark.is_reproduced for mark in check_marks(branch, saved) if mark.time_ns <= saved_ns):
         branch.cursor.move_to(saved.position)
     else:
-        saved_ns = int(saved.cursor_time or saved.position_time or 0)
         branch.cursor.move_to(branch.timeline.position_at(saved_ns))
     # `cursor_time` is saved only if the cursor was between two events.
     time_ns = min(int(saved.cursor_time or 0), branch.world.now_ns)
