@@ -145,6 +145,26 @@ def test_exit_status_is_decoded_in_both_lines(status, words):
         assert ("corosync_exited" in report["outcome"]["states_s"]) is (status != 18)
 
 
+@pytest.mark.parametrize(("status", "cause"), [(8, "address"), (15, "Totem layer"), (20, "quorum section")])
+def test_exit_status_has_only_the_causes_that_lead_to_it(status, cause):
+    meaning = match_line(
+        "corosync", f"Corosync Cluster Engine exiting with status {status} at main.c:1."
+    ).message.meaning
+    assert [each for each in ("address", "Totem layer", "quorum section", "nodelist") if each in meaning] == [cause]
+
+
+@pytest.mark.parametrize(
+    ("path", "is_stale"),
+    [
+        *((path, True) for path in ("/etc/pve", "ls: /etc/pve/", "open '/etc/pve/.vmlist'", "cp /etc/pve2 /etc/pve")),
+        *((path, False) for path in ("/mnt/etc/pve-backup", "/mnt/etc/pve", "/etc/pve-backup", "ls: /etc/pve.old/a")),
+    ],
+)
+def test_only_a_path_in_etc_pve_shows_a_stale_mount(path, is_stale):
+    match = match_line("backup", f"{path}: Transport endpoint is not connected")
+    assert (match is not None and "umount" in match.message.hint) is is_stale
+
+
 @pytest.mark.parametrize(
     ("error", "words"),
     [

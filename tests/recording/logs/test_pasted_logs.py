@@ -284,12 +284,20 @@ def test_unknown_line_that_begins_like_a_known_one_is_whole(text):
 
 
 @pytest.mark.parametrize(
-    ("ending", "damage"), [("about to exp", [(1, 1)]), ("about...", [(1, 1)]), ("about >", [(1, 1)]), ("about to", [])]
+    ("ending", "damage"),
+    [("about to exp", []), ("about...", []), ("about to", []), ("about…", [(1, 1)]), ("about >", [(1, 1)])],
 )
 def test_start_of_a_message_counts_as_cut_only_if_the_line_shows_it(ending, damage):
     report = explain(make_log({0: f"watchdog-mux[7]: client (PID 9) watchdog is {ending}", 10: CRON}))
     assert "watchdog_overdue" in report["outcome"]["states_s"]
     assert list_damage(report) == damage
+
+
+@pytest.mark.parametrize("text", ["received all state", "starting data syncronisation..."])
+@pytest.mark.parametrize("line_end", ["\n", ""])
+def test_whole_line_that_resembles_a_longer_one_is_not_called_cut(text, line_end):
+    log = make_log({0: EXPIRY, 10: f"pmxcfs[9]: [dcdb] notice: {text}"})
+    assert not explain(log.rstrip() + line_end)["warnings"]
 
 
 def test_line_that_ends_with_an_angle_bracket_is_whole():

@@ -36,14 +36,12 @@ class LineMatch(NamedTuple):
         values: The text that matched each named placeholder.
         literal_length: The number of characters that matched literal text. The more, the more certain the match is.
         lacks_values: Whether the line was cut off before the values that the row's event or statuses need.
-        ends_inside_word: Whether the line breaks off inside a word of the row's wording, which shows that it was cut.
     """
 
     message: Message
     values: Mapping[str, str]
     literal_length: int
     lacks_values: bool = False
-    ends_inside_word: bool = False
 
 
 class _Pattern(NamedTuple):
@@ -153,16 +151,15 @@ def match_cut_line(program: str | None, start: str, *, is_known_cut: bool) -> Li
     might_be_cut = is_known_cut or any(map(_follows_wording, candidates.values()))
     if not might_be_cut or len({_get_statement(pattern.message) for pattern in candidates}) != 1:
         return None
-    ends_inside_word = any(found.ending is Ending.INSIDE_WORD for found in candidates.values())
     incomplete = [pattern for pattern, found in candidates.items() if found.lacks_values]
     # Of the rows that fit equally well, the least specific one says nothing about the missing part.
     ranked = sorted(candidates.items(), key=lambda item: (-item[1].literal_length, item[0].literal_length))
     for pattern, found in ranked:
         # If another wording has a value in the missing part, this one must be true whatever follows.
         if not found.lacks_values and (not incomplete or pattern.text.endswith("{}")):
-            return LineMatch(pattern.message, found.values, found.literal_length, ends_inside_word=ends_inside_word)
+            return LineMatch(pattern.message, found.values, found.literal_length)
     literal_length = candidates[incomplete[0]].literal_length
-    return LineMatch(incomplete[0].message, {}, literal_length, lacks_values=True, ends_inside_word=ends_inside_word)
+    return LineMatch(incomplete[0].message, {}, literal_length, lacks_values=True)
 
 
 def _follows_wording(found: StartMatch) -> bool:

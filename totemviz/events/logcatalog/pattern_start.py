@@ -13,10 +13,8 @@ _DELIMITER_LENGTH = 3
 class Ending(Enum):
     """The place in a pattern at which the start of a message ends."""
 
-    INSIDE_WORD = auto()
-    """Inside a word of the literal text. No whole message ends there."""
-    AFTER_LITERAL = auto()
-    """Elsewhere in the literal text, where a shorter message can end too."""
+    IN_LITERAL = auto()
+    """In the literal text, or at its end."""
     IN_VALUE = auto()
     """In a field that has taken at most one word."""
     IN_OTHER_TEXT = auto()
@@ -45,7 +43,7 @@ def match_start(pattern: str, text: str) -> StartMatch | None:
     if not text.startswith(first_literal[: len(text)]):
         return None
     literal_length = min(len(text), len(first_literal))
-    ending = _classify_ending("", first_literal, literal_length)
+    ending = _classify_ending("", literal_length)
     rest = text[literal_length:]
     names = parts[::2]
     values = {}
@@ -59,7 +57,7 @@ def match_start(pattern: str, text: str) -> StartMatch | None:
             has_words_after_value = value is not None and " " in rest[value.end() :]
             if has_other_literal or has_words_after_value:
                 return None
-            ending = _classify_ending(rest, literal, 0)
+            ending = _classify_ending(rest, 0)
             rest = ""
             break
         if name:
@@ -68,18 +66,17 @@ def match_start(pattern: str, text: str) -> StartMatch | None:
             values[name] = value.group()
         matched_length = min(len(literal), len(rest) - end)
         literal_length += matched_length
-        ending = _classify_ending(rest[:end], literal, matched_length)
+        ending = _classify_ending(rest[:end], matched_length)
         rest = rest[end + len(literal) :]
     lacks_values = any(name and name not in values for name in names)
     return None if rest else StartMatch(values, literal_length, lacks_values, ending)
 
 
-def _classify_ending(field: str, literal: str, matched_length: int) -> Ending:
+def _classify_ending(field: str, matched_length: int) -> Ending:
     """Return where a text ends, given its last field and how much of the following literal it has."""
     if matched_length < _DELIMITER_LENGTH:
         return Ending.IN_OTHER_TEXT if " " in field else Ending.IN_VALUE
-    is_inside_word = matched_length < len(literal) and literal[matched_length - 1 : matched_length + 1].isalpha()
-    return Ending.INSIDE_WORD if is_inside_word else Ending.AFTER_LITERAL
+    return Ending.IN_LITERAL
 
 
 def _find_literal(literal: str, text: str, start: int) -> int | None:

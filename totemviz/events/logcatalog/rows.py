@@ -10,7 +10,7 @@ A new log message needs only a row:
 
 In a pattern, `{}` matches any text. The placeholders in `FIELD_PATTERNS` match a value that the row's `event` or
 `status` uses. If several patterns match a line, the one with the most literal text wins. The `programs` key at the top
-of a file applies to the rows that have none.
+of a file applies to the rows that have none. A hint that several rows need is in the file's `shared_hints` table.
 """
 
 import re
@@ -44,12 +44,14 @@ FIELD_PATTERNS = {
     "task": r".{1,64}?(?=:[0-9]+ )",
     "age_s": r"[0-9]{1,8}",
     "root_pool": r"[\w.:-]{1,255}",
+    "before_pve_path": r".*?(?<![\w./-])(?=/etc/pve(?![\w-]|\.\w))",
 }
 """The regular expression of each named placeholder.
 
 `peer` and `ids` are node IDs, and `processes` are pairs of a node ID and a process ID. `host` is the name of the node
 that the message is about. `guest` is an HA service ID, `target` is the name of the guest's new node, and `seq` is the
 sequence number of a Totem message. `age_s` is how many seconds the row's status has already lasted.
+`before_pve_path` is any text before the path /etc/pve or a path in it, but not before /mnt/etc/pve or /etc/pve-backup.
 """
 
 
@@ -134,6 +136,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
         patterns: Each known wording of the message.
         meaning: An explanation for cluster admins.
         hint: What to check next on the node `{who}`. It replaces the hint of the message's state.
+        shared_hint: The key in the file's `shared_hints` table from which the loader takes `hint`.
         manual_section: The section of the Proxmox VE manual that the hint ends with, as a key of `MANUAL_SECTIONS`.
         programs: The programs that print the message.
         is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
@@ -151,6 +154,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
     patterns: tuple[str, ...]
     meaning: str
     hint: str = ""
+    shared_hint: str = ""
     manual_section: str = ""
     programs: tuple[str, ...] = ()
     is_routine: bool = msgspec.field(default=False, name="routine")
@@ -165,6 +169,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
 class _CatalogFile(msgspec.Struct, forbid_unknown_fields=True):
     message: list[Message]
     programs: tuple[str, ...] = ()
+    shared_hints: dict[str, str] = {}
 
 
 def load_messages() -> Iterator[Message]:
@@ -172,9 +177,12 @@ def load_messages() -> Iterator[Message]:
 
     Raises:
         msgspec.ValidationError: A row has an unknown key, event, part, or state.
+        KeyError: A row names a shared hint that its file doesn't have.
     """
     for path in sorted(Path(__file__).with_name("messages").glob("*.toml")):
         file = msgspec.toml.decode(path.read_bytes(), type=_CatalogFile)
         for message in file.message:
             meaning = " ".join(message.meaning.split())
-            yield msgspec.structs.replace(message, meaning=meaning, programs=message.programs or file.programs)
+            hint = file.shared_hints[message.shared_hint] if message.shared_hint else message.hint
+            programs = message.programs or file.programs
+            yield msgspec.structs.replace(message, meaning=meaning, hint=hint, programs=programs)

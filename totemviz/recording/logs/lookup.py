@@ -42,9 +42,9 @@ def look_up_start(header: SplitLogLine, *, is_known_cut: bool) -> LineMatch | No
     start = _ELLIPSIS.split(header.text.strip().removesuffix(">"), maxsplit=1)[0]
     if header.process == COROSYNC:
         start = strip_function_name(start)
-    return matcher.match_cut_line(header.process or None, start, is_known_cut=is_known_cut or is_shortened(header))
+    return matcher.match_cut_line(header.process or None, start, is_known_cut=is_known_cut or _is_shortened(header))
 
 
-def is_shortened(header: SplitLogLine) -> bool:
+def _is_shortened(header: SplitLogLine) -> bool:
     """Return whether an ellipsis replaces a part of a line that the catalog doesn't know as a whole."""
     return header.process != "systemd" and bool(_ELLIPSIS.search(header.text))  # Whole messages of systemd have one.

@@ -22,7 +22,7 @@ from totemviz.recording.logs.floods import FloodFilter
 from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, LogError, is_separator, read_blocks
 from totemviz.recording.logs.line_window import LineWindow
 from totemviz.recording.logs.log_line import LogLine
-from totemviz.recording.logs.lookup import is_shortened, look_up, look_up_start, split_line
+from totemviz.recording.logs.lookup import look_up, look_up_start, split_line
 from totemviz.recording.logs.mail_source import is_quoted_printable
 from totemviz.recording.logs.structured_formats import RecordReader
 from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine
@@ -43,6 +43,8 @@ _EMBEDDED_CLUSTER_LINE = re.compile(rf"\d\d:\d\d:\d\d\S{{0,20}} \S{{1,64}} {_CLU
 _MIN_RUN_TOGETHER_LENGTH = 100
 _ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
 """Matches a number so long that the line must be corrupt. Python refuses to convert very long numbers."""
+_SHORTENING_MARK = "…"
+"""What `systemctl status` puts in place of the text that doesn't fit. The daemons don't log this character."""
 _SYSLOG_TIMESTAMP_LENGTH = len("Oct 14 08:53:18 ")
 _REPEATED = re.compile(r"message repeated (\d{1,9}) times: \[ ?(.*?)\]?")
 _MAIL_SOURCE_ERROR = (
@@ -216,7 +218,7 @@ class _LogParser:
         return match is None and not is_error
 
     def _look_up(self, number: int, header: SplitLogLine, *, is_cut: bool) -> LineMatch | None:
-        """Return the catalog's row for a line. If the catalog shows a cut or extra text, count the damage."""
+        """Return the catalog's row for a line. If the line was shortened or has extra text, count the damage."""
         if is_cut:
             return look_up_start(header, is_known_cut=True)
         might_be_pasted = self._might_be_pasted(number)
@@ -224,8 +226,8 @@ class _LogParser:
         is_from_cluster = header.process in _CLUSTER_PROGRAMS and header.level != "debug"
         if match is None and (might_be_pasted or is_from_cluster):
             match = look_up_start(header, is_known_cut=False)
-            # A line that ends after a whole word might be a whole message, such as an older wording.
-            if match is not None and header.stamp and (match.ends_inside_word or is_shortened(header)):
+            # The wording alone shows no cut, because a whole message can be shorter, or end with three dots.
+            if match is not None and header.stamp and _SHORTENING_MARK in header.text:
                 self._damaged.add(Damage.CUT, number)
         if match is None and is_from_cluster and matcher.begins_with_finding(header.process, header.text.strip()):
             self._damaged.add(Damage.EXTRA_TEXT, number)
