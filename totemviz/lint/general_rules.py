@@ -18,7 +18,7 @@ from totemviz.lint.timeouts import (
     RECOMMENDED_LIMIT_MS,
     SUGGESTED_LIMIT_MS,
     WATCHDOG_MS,
-    allows_second_attempt,
+    are_timeouts_safe_for_ha,
 )
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CONF_SCHEMA, IGNORED_CIPHER_NAMES, CorosyncConf
@@ -64,7 +64,7 @@ def _classify_timeouts(conf: CorosyncConf) -> str:
         return "watchdog"
     if removal_ms > HA_LIMIT_MS:
         return "watchdog.no_margin"
-    if not allows_second_attempt(totem.token_ms, totem.consensus_ms):
+    if not are_timeouts_safe_for_ha(totem.token_ms, totem.consensus_ms):
         return "watchdog.second_try"
     if removal_ms > RECOMMENDED_LIMIT_MS:
         return "watchdog.small_margin"

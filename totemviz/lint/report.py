@@ -17,7 +17,7 @@ from totemviz.lint.fixes import flatten_edits
 from totemviz.lint.general_rules import check_general_rules
 from totemviz.lint.link_rules import check_links
 from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
-from totemviz.lint.timeouts import HA_LIMIT_MS, WATCHDOG_MS, Timeout, calculate_recovery_times_ms, list_timeouts
+from totemviz.lint.timeouts import HA_LIMIT_MS, Timeout, calculate_recovery_times_ms, list_timeouts
 from totemviz.lint.warning import LintSeverity, LintWarning
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse_leniently
 from totemviz.protocols.corosync.conf_parser import StrayLineError
@@ -267,7 +267,7 @@ def _format_recovery_table(recovery_times_ms: dict[int, dict[int, int]]) -> Iter
         times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
         yield f"token_coefficient {coefficient}".ljust(_LABEL_WIDTH) + "".join(f" {time:>5}" for time in times)
     all_times_ms = [time_ms for times_ms in recovery_times_ms.values() for time_ms in times_ms.values()]
-    if max(all_times_ms, default=0) >= WATCHDOG_MS:
+    if max(all_times_ms, default=0) > HA_LIMIT_MS:
         yield f"Above {HA_LIMIT_MS // 1000} s, nodes with active HA can be fenced before the cluster recovers."
 
 

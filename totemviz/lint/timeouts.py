@@ -35,8 +35,8 @@ class Timeout(NamedTuple):
     calculation: str
 
 
-def allows_second_attempt(token_ms: int, consensus_ms: int) -> bool:
-    """Return whether a new membership forms safely before the watchdog expires, even after one more token timeout."""
+def are_timeouts_safe_for_ha(token_ms: int, consensus_ms: int) -> bool:
+    """Return whether the sum is within `HA_LIMIT_MS`, and one more token timeout would end before the watchdog does."""
     removal_ms = token_ms + consensus_ms
     return removal_ms <= HA_LIMIT_MS and removal_ms + token_ms < WATCHDOG_MS
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from totemviz.events.events import WORLD
 from totemviz.events.status import State
 from totemviz.formatting import format_seconds
-from totemviz.lint.timeouts import allows_second_attempt
+from totemviz.lint.timeouts import are_timeouts_safe_for_ha
 from totemviz.model.spans.causes import find_lingering_links
 from totemviz.model.spans.periods import select_spans
 from totemviz.model.spans.spans import Span
@@ -45,7 +45,7 @@ def _measure_after_near_miss_ms(state: ClusterState, periods: Sequence[Span]) ->
     consensus_ms = state.get_timeout_ms(WORLD, "consensus")
     has_near_miss = any(period.is_near_miss for period in periods)
     if has_near_miss and select_spans(periods, State.TOKEN_TIMEOUT):
-        return 0 if allows_second_attempt(token_ms, consensus_ms) else token_ms + consensus_ms
+        return 0 if are_timeouts_safe_for_ha(token_ms, consensus_ms) else token_ms + consensus_ms
     return 0
 
 

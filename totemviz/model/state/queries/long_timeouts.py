@@ -2,7 +2,7 @@
 
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
-from totemviz.lint.timeouts import allows_second_attempt
+from totemviz.lint.timeouts import are_timeouts_safe_for_ha
 from totemviz.model.state.records.cluster_data import ClusterData
 from totemviz.model.state.records.node import NodeSnapshot
 from totemviz.units import SECOND
@@ -18,12 +18,12 @@ RECOVERY_NS = 10 * SECOND
 def record_long_timeouts(state: ClusterData, node: NodeSnapshot) -> None:
     """Add the expiry of a node's watchdog to `state.long_timeouts_ms` if the timeouts might be to blame.
 
-    They might be if `lint` warns about them, and the node has spent most of the watchdog's time without the token,
+    They might be if they are unsafe for HA, and the node has spent most of the watchdog's time without the token,
     although it could have formed a quorate membership. A recording doesn't show whether it could.
     """
     nodeid = node.info.nodeid
     consensus_ms = state.get_timeout_ms(nodeid, "consensus")
-    if not state.is_simulated or allows_second_attempt(node.token_ms, consensus_ms):
+    if not state.is_simulated or are_timeouts_safe_for_ha(node.token_ms, consensus_ms):
         return
     has_waited = state.time_ns - node.last_token_ns >= _MIN_WAIT_NS
     available = _find_available_nodes(state, nodeid)
