@@ -4,18 +4,26 @@ from pathlib import Path
 
 import pytest
 
+from tests.commands import run_totemviz
 from tests.lint.lint_cases import make_conf_text
 from tests.sim.runs import find_events, run_faults
+from tests.tui.harness import drive
+from totemviz.api.run import simulate
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
 from totemviz.events.events import NotModeled
 from totemviz.lint.fixes import apply_edits
 from totemviz.lint.report import LintReport, build_lint_report, lint_conf, lint_inputs
+from totemviz.lint.timeouts import are_timeouts_safe_for_ha
 from totemviz.protocols.corosync.conf import ConfError, dump, parse
-from totemviz.protocols.corosync.conf_versions import find_version_errors, list_simulation_warnings
+from totemviz.protocols.corosync.conf_versions import find_version_errors
 from totemviz.recording.input_files import InputOpener, load_conf
+from totemviz.report.renderers import render_text
+from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.sim.world import World
+from totemviz.tui.app import TotemvizApp
 from totemviz.units import SECOND
 
 DATA = Path(__file__).with_name("data")
@@ -56,7 +64,49 @@ def test_saved_run_with_a_rejected_file_opens_with_a_warning(name, line, version
     world = World(scenario, conf)
     world.run_until(SECOND // 5)
     assert all(host.daemon is not None for host in world.hosts.values())
-    assert list_simulation_warnings(conf)[0].line == line
+    assert version in Simulation(scenario, conf).warning
+
+
+@pytest.fixture
+def rejected_scenario(tmp_path: Path) -> Path:
+    path = tmp_path / "short-token.toml"
+    path.write_text("cluster = { nodes = 2, totem = { token = 300 } }\n")
+    return path
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["run --headless", "run --runs 2", "export --logs logs"])
+def test_shell_warns_once_about_a_cluster_that_would_not_start(command: str, rejected_scenario: Path) -> None:
+    result = run_totemviz(*command.split(), "--for", "1s", rejected_scenario, cwd=rejected_scenario.parent)
+    assert (result.returncode, result.stderr.count("150 ms")) == (0, 1)
+
+
+@pytest.mark.slow
+def test_python_warns_about_a_cluster_that_would_not_start(rejected_scenario: Path) -> None:
+    with pytest.warns(UserWarning, match="150 ms"):
+        simulate(rejected_scenario)
+
+
+@pytest.mark.slow
+async def test_app_warns_about_a_cluster_that_would_not_start(rejected_scenario: Path) -> None:
+    session = restore_session(*load_scenario(rejected_scenario))
+    assert not session.data_warning
+    async with drive(TotemvizApp(session), (80, 24)) as user:
+        assert "older corosync" in " ".join(user.text.split())
+
+
+@pytest.mark.parametrize(("token_ms", "has_note"), [(900, False), (3000, True)])
+def test_note_under_the_recovery_table_follows_its_own_limit(token_ms: int, has_note: bool) -> None:
+    """With 32 nodes and a coefficient of 650 ms, the times are 44.9 s and 49.5 s."""
+    report = build_lint_report(parse(make_conf_text([1, 1, 1], f"token: {token_ms}"), "corosync.conf"))
+    assert any("Above 45 s" in line for line in render_text(report)) is has_note
+
+
+@pytest.mark.parametrize(
+    ("token_ms", "consensus_ms", "is_safe"), [(5000, 40_000, True), (5000, 40_001, False), (19_000, 22_800, False)]
+)
+def test_safe_timeouts_meet_the_limit_and_allow_a_second_attempt(token_ms, consensus_ms, is_safe) -> None:
+    assert are_timeouts_safe_for_ha(token_ms, consensus_ms) is is_safe
 
 
 def test_totem_option_is_judged_by_the_resulting_ping_timeout() -> None:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.export_request import ExportOptions, check_nodeids
 from totemviz.cli.file_dispatch import show_read_progress
-from totemviz.cli.headless import answer_question, format_second_run_command, run_simulation
+from totemviz.cli.headless import answer_question, create_with_warning, format_second_run_command, run_simulation
 from totemviz.cli.output import print_line, print_lines, warn
 from totemviz.cli.svg_export import SvgOptions, write_svg_images
 from totemviz.errors import UserError
@@ -32,7 +32,6 @@ def print_dissector() -> None:
 
 def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: SvgOptions) -> int:
     """Run a simulation, and export it even if it ends early. Return the exit code of `run_simulation`."""
-    from totemviz.api.run import create_simulation
     from totemviz.api.scenario_builder import build_scenario
     from totemviz.model.debugger.event_search import select_event_range
     from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
@@ -40,7 +39,7 @@ def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: S
 
     scenario, conf = build_scenario(cluster)
     check_nodeids(request, [node.nodeid for node in conf.nodes])
-    simulation = create_simulation(scenario, conf)
+    simulation = create_with_warning(scenario, conf)
     exit_code = run_simulation(simulation, request.duration_ns, request.until)
 
     world = simulation.world

@@ -14,10 +14,10 @@ from totemviz.api.repeated_runs import (
     group_repetitions,
     iter_repetitions,
 )
-from totemviz.api.run import Run, create_simulation
+from totemviz.api.run import Run
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
-from totemviz.cli.headless import repeat_close_call
+from totemviz.cli.headless import create_with_warning, repeat_close_call
 from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
 from totemviz.errors import SimulationLimitError
 
@@ -33,7 +33,7 @@ def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | 
     Raises:
         UserError: An option is invalid.
     """
-    run = Run(create_simulation(*build_scenario(options)), shift=options.shift)
+    run = Run(create_with_warning(*build_scenario(options)), shift=options.shift)
     question = create_question(run, duration_ns)
     outcomes, exit_code = collect_results(iter_repetitions(question, count), count)
     if outcomes:

@@ -23,7 +23,7 @@ def export_simulation_slides(cluster: ClusterOptions, file_name: str) -> None:
     session, restore_job = prepare_session(opened.scenario, opened.conf, str(opened.path or "session"))
     with show_fraction_bar("Simulating") as show_progress:
         run_job(restore_job or session.warm_up_job(), show_progress)
-    if warning := opened.warning or session.warning:
+    for warning in filter(None, (opened.warning, session.warning)):
         warn(f"Warning: {warning}")
     _write_slides(session, file_name)
 

@@ -89,7 +89,7 @@ class CapturePreviewSession(Session):
             self.seek(self.timeline.position_at(time_ns), time_ns)
 
     @property
-    def warning(self) -> str:
+    def data_warning(self) -> str:
         if not self.is_growing:
             return self._error
         return f"Showing the start of the capture while the rest loads ({get_read_fraction(self._sources):.0%})."

@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterator
 
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
-from totemviz.protocols.corosync.conf_parser import ConfWarning
 from totemviz.protocols.corosync.knet_pings import TIMER_RESOLUTION_MS, PingSettings, read_ping_settings
 from totemviz.protocols.totem.config import Transport
 
@@ -33,13 +32,11 @@ def require_current_version(conf: CorosyncConf) -> CorosyncConf:
     return conf
 
 
-def list_simulation_warnings(conf: CorosyncConf) -> list[ConfWarning]:
-    """Return the warnings to show when a simulation opens, starting with the errors that it overlooks."""
-    prefix = "the simulation assumes an older corosync, which starts despite this error"
-    overlooked = (
-        ConfWarning(conf.path, error.line, f"{prefix}: {error.message}") for error in find_version_errors(conf)
-    )
-    return [*overlooked, *conf.warnings]
+def describe_overlooked_error(conf: CorosyncConf) -> str:
+    """Return a warning if a simulation starts despite an error of `find_version_errors`, and otherwise ""."""
+    if errors := find_version_errors(conf):
+        return f"This run assumes an older corosync, because the current one wouldn't start: {errors[0].message}."
+    return ""
 
 
 def _check_ping_timeouts(conf: CorosyncConf) -> Iterator[ConfError]:

@@ -160,7 +160,7 @@ class _Opener:
             session.switch_branch(branch)
             if session.world.now_ns < moment.time_ns:
                 session.world.run_until(moment.time_ns)
-        is_reproduced = moment.event_id < len(session.timeline) and not session.warning
+        is_reproduced = moment.event_id < len(session.timeline) and not session.data_warning
         if is_reproduced:
             session.seek_exactly(moment)
         if simulator.look != mark.position.look:
