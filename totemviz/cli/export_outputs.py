@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.export_request import ExportOptions, check_nodeids
 from totemviz.cli.file_dispatch import show_read_progress
-from totemviz.cli.headless import answer_question, create_with_warning, format_second_run_command, run_simulation
+from totemviz.cli.headless import answer_question, create_with_warning, run_simulation
 from totemviz.cli.output import print_line, print_lines, warn
 from totemviz.cli.svg_export import SvgOptions, write_svg_images
 from totemviz.errors import UserError
@@ -33,6 +33,7 @@ def print_dissector() -> None:
 def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: SvgOptions) -> int:
     """Run a simulation, and export it even if it ends early. Return the exit code of `run_simulation`."""
     from totemviz.api.scenario_builder import build_scenario
+    from totemviz.cli.run_commands import format_second_run_command
     from totemviz.model.debugger.event_search import select_event_range
     from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
     from totemviz.session.runs.comparison_runs import compare_with_other_model

@@ -1,6 +1,5 @@
 """`totemviz run --runs N`: repeats a scenario, and prints the range of its outcomes."""
 
-import shlex
 from collections.abc import Generator
 from contextlib import closing
 from functools import partial
@@ -19,9 +18,8 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
 from totemviz.cli.headless import create_with_warning, repeat_close_call
 from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
+from totemviz.cli.run_commands import format_command
 from totemviz.errors import SimulationLimitError
-
-_FIELDS_WITHOUT_OPTION = ("scenario", "prefix")
 
 
 def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | None, *, as_json: bool) -> int:
@@ -83,31 +81,3 @@ def _format_example(options: ClusterOptions, group: OutcomeGroup) -> str:
     is_shifted = group.shift != "0s"
     options = options._replace(seed=group.seed, shift=group.shift if is_shifted else None)
     return format_command(options, group.added_faults)
-
-
-def format_command(options: ClusterOptions, added_faults: tuple[str, ...]) -> str:
-    """Return the shell command that opens a run in the terminal UI, with `added_faults` after its own faults."""
-    would_ask_about_ha = options.ha is None and options.conf is not None and options.scenario is None
-    if would_ask_about_ha:
-        options = options._replace(ha=True)
-    options = options._replace(fault=options.fault + added_faults)
-    words = ["totemviz", "run"]
-    if options.scenario:
-        words.append(options.scenario)
-    for name, value in options._asdict().items():
-        if name not in _FIELDS_WITHOUT_OPTION:
-            words += _format_option(name, value)
-    return shlex.join(words)
-
-
-def _format_option(name: str, value: object) -> list[str]:
-    """Return the command-line arguments that set a field of `ClusterOptions`."""
-    option = f"--{name.replace('_', '-')}"
-    if name == "ha" and value is False:
-        return ["--no-ha"]
-    if value is None or value is False:
-        return []
-    if value is True:
-        return [option]
-    items = value if isinstance(value, tuple) else (value,)
-    return [word for item in items for word in (option, str(item))]

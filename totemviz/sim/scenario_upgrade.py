@@ -78,7 +78,7 @@ def _upgrade_from_4(document: Table) -> None:
             if intervention.get("action") in ("stall_disk", "set_disk", "disk_load", "disk_fault"):
                 intervention.setdefault("keep_wal", True)
             if intervention.get("action") == "set_disk":
-                intervention["profile"] = _add_guessed_speed(intervention.get("profile"))
+                intervention["profile"] = _add_guessed_speed(intervention.get("profile", ""))
     disks = document.get("disks", {})
     disks.update({node: _add_guessed_speed(name) for node, name in disks.items()})
 

@@ -47,7 +47,7 @@ def move_to_cluster(scenario: Scenario, cluster: Scenario) -> Scenario:
     )
 
 
-def _get_disk_speed(cluster: Scenario, nodeid: int) -> tuple[int, int]:
+def _get_disk_speed(cluster: Scenario, nodeid: int) -> tuple[float, int]:
     """Return a sort key. The write speed comes first, because it determines how long a write waits behind a backup."""
     disk = cluster.get_disk_profile(nodeid)
     return disk.transfer_mb_per_second, disk.fsync_per_second
