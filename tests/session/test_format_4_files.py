@@ -62,6 +62,13 @@ def test_bundled_talk_has_the_same_slides():
 
 
 @pytest.mark.slow
+def test_talk_with_a_partition_and_a_heal_has_the_same_slides():
+    """The slides after the heal depend on how soon knet uses the repaired links."""
+    session = restore_session(*load_scenario(FILES / "heal-talk.toml"))
+    assert list_slides(session) == read_lines("heal-talk-slides.txt")
+
+
+@pytest.mark.slow
 def test_disk_faults_keep_their_levels_and_their_guessed_write_speeds():
     """The digest covers the time, the node, the cause, and the kind of each event that version 3.0 recorded."""
     session = restore_session(*load_scenario(FILES / "disk-faults.toml"))
