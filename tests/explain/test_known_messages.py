@@ -118,6 +118,11 @@ def test_broken_connection_is_the_root_cause_of_fencing():
     assert find_roots([log], State.FENCED) == {State.COROSYNC_LOST}
 
 
+def test_several_nodes_lose_their_connections():
+    logs = [make_log({0: LOST_COROSYNC, 0.1: LOST_QUORUM}, host) for host in ("pve1", "pve2")]
+    assert "pve1 and pve2 lost their connections" in explain(*logs)["summary"]
+
+
 @pytest.mark.parametrize("exit_s", [0.9, 1.2])
 def test_logged_exit_replaces_the_broken_connection(exit_s):
     lines = {1: LOST_COROSYNC, 1.1: LOST_QUORUM, exit_s: f"{EXITED}code=killed, status=9/KILL", 9: CRON}
@@ -171,7 +176,7 @@ def test_only_a_path_in_etc_pve_shows_a_stale_mount(path, is_stale):
         ("Transport endpoint is not connected", "stale mount"),
         ("File exists", "isn't empty"),
         ("No such device", "/dev/fuse"),
-        ("No such file or directory", "/dev/fuse"),
+        ("No such file or directory", "directory /etc/pve or the device /dev/fuse"),
         ("Operation not permitted", "container"),
         ("Permission denied", "container"),
     ],
