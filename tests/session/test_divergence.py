@@ -4,25 +4,31 @@ Each test changes the simulator after a run has been saved.
 """
 
 from functools import cache
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
+from tests.examples.talk_script import Lecturer
 from tests.session.replays import list_actions, list_slides
 from tests.tui.harness import drive
+from tests.tui.talk_user import open_file
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.cli.slides_export import export_simulation_slides
 from totemviz.events import events as ev
 from totemviz.examples.demos import find_talk_path
 from totemviz.jobs import run_job
 from totemviz.protocols.ha import watchdog_mux
-from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.storage.autosave import Autosaver, prepare_autosave
+from totemviz.session.storage.serialize import restore_session, serialize_session, with_origin
 from totemviz.session.undo import undo_job
 from totemviz.sim.interventions import CutPower, SendMessage, StartNode, WriteFile
-from totemviz.sim.scenario import Scenario, resolve_scenario
+from totemviz.sim.saved_talk import SavedTalk
+from totemviz.sim.scenario import SavedOrigin, Scenario, resolve_scenario
 from totemviz.sim.scenario_files import dump_scenario, load_scenario, parse_scenario
 from totemviz.sim.world import World
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.widgets.dialogs import PromptDialog
 from totemviz.units import SECOND
 
 
@@ -179,3 +185,74 @@ def test_end_of_a_branch_reveals_a_change_and_the_cursor_keeps_its_event(monkeyp
         monkeypatch.setattr(CutPower, "apply", lambda *_: None)
     reopened = reopen(saved)
     assert (bool(reopened.warning), reopened.moment) == (has_changed, start)
+
+
+@cache
+def save_talk_with_another_end():
+    """Return a talk whose file promises one event too many at the end, which only affects the second chapter."""
+    lecturer = Lecturer()
+    lecturer.session = restore_session(*resolve_scenario(Scenario(), ""))
+    start = lecturer.session.moment
+    for number in (1, 2):
+        lecturer.act(SendMessage(node=1, number=number))
+        lecturer.step_to("Outcome")
+        lecturer.keep(f"Message {number}", "", {})
+    lecturer.session.seek_exactly(start)
+    saved = serialize_session(lecturer.session)
+    (main,) = saved.session.branches
+    return replace(saved, session=replace(saved.session, branches=(replace(main, event_count=main.event_count + 1),)))
+
+
+@pytest.fixture(params=["talk", "run"])
+def changed_file(request, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    saved = save_talk_with_another_end()
+    if request.param == "run":
+        saved = replace(saved, session=replace(saved.session, talk=SavedTalk()))
+    path = Path("original.toml")
+    path.write_text(dump_scenario(saved), encoding="utf-8")
+    return path
+
+
+@pytest.mark.slow
+async def test_app_warns_once_and_keeps_the_original_file(changed_file):
+    original = changed_file.read_bytes()
+    async with drive(open_file(changed_file), (80, 24)) as user:
+        session = user.workspace.simulation
+        assert session.warning in " ".join(user.text.split())
+        await user.press(*([">", "pagedown"] if session.has_talk else ["right"]))
+        await user.wait_until(lambda: not user.workspace.playback.is_moving)
+        await user.settle()
+        assert "simulator has changed" not in user.text
+        assert user.simulator.narration.sentences[0] in " ".join(user.text.split())
+        if session.has_talk:
+            await user.press("t")
+            assert ["Message 2" in line for line in user.lines if "might differ" in line] == [True]
+            await user.press("escape")
+
+        await user.press("ctrl+s")
+        assert isinstance(user.app.screen, PromptDialog)
+        assert "simulator has changed" in user.text
+        await user.submit(changed_file.name)
+        assert isinstance(user.app.screen, PromptDialog)
+        await user.press("ctrl+u")
+        await user.submit("copy.toml")
+        await user.press("ctrl+s")
+        assert user.app.screen is user.simulator, "the copy is the run's own file"
+    assert changed_file.read_bytes() == original
+    assert not restore_session(*load_scenario(Path("copy.toml"))).warning
+
+
+@pytest.mark.slow
+def test_autosave_keeps_the_original_and_does_not_point_to_it(changed_file):
+    """The new autosave replays exactly, so a session that resumes it would overwrite its origin without asking."""
+    scenario, _ = load_scenario(changed_file)
+    original = dump_scenario(with_origin(scenario, SavedOrigin("talk.toml", "1234")))
+    changed_file.write_text(original, encoding="utf-8")
+    session, job = prepare_autosave(changed_file)
+    run_job(job)
+    autosaver = Autosaver(session)
+    session.seek_to_simulated_end()
+    autosaver.save(at_exit=True)
+    assert changed_file.read_text(encoding="utf-8") == original
+    assert not load_scenario(autosaver.saved_path)[0].session.origin.path

@@ -2,7 +2,7 @@
 
 Each session writes its own file, so instances of the app don't overwrite each other, and resuming a session leaves the
 original file intact. If the user only moved the cursor in a resumed session, the position in the original file is
-updated instead.
+updated instead, unless the replay took another course.
 """
 
 import os
@@ -266,8 +266,10 @@ class Autosaver:
 
         A known file is read again each time, because another instance of the app might have added an action to it.
         """
-        content = _strip_positions(serialize_session(self.session))
         known_path = self.saved_path or self.session.resumed_from
+        if self.session.differs_from_saved and known_path is not None and known_path == self.session.resumed_from:
+            return None  # The positions in that file might be the only evidence of the original course.
+        content = _strip_positions(serialize_session(self.session))
         candidates = list_autosaves() if known_path is None else [read_autosave(known_path)]
         return next((autosave.path for autosave in candidates if autosave.content == content), None)
 

@@ -138,7 +138,8 @@ def restore_session_job(
         session: A new simulation of the same scenario, which the job modifies.
         saved_session: The state to restore.
         source: The name of the input, such as a file name, for error messages.
-        document: The session's file. Only a complete session gets it, because saving a part would lose the rest.
+        document: The session's file. Only a session that is restored completely and exactly gets it, because saving
+            any other would lose a part of the original.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -172,7 +173,8 @@ def restore_session_job(
     if saved_session.talk.chapters:
         session.opening_warning = ""
     _restore_breakpoints(session, saved_session, source)
-    session.document = document
+    session.differs_from_saved = bool(session.restore_warning or talk.warning)
+    session.document = None if session.differs_from_saved else document
 
 
 def _replay_branches_job(session: Simulation, saved_session: SavedSession, source: str) -> Job[_Marks | None]:

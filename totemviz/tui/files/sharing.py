@@ -39,6 +39,9 @@ MAX_LINK_CHARS = 1_000_000
 """Browsers refuse addresses of more than 1 to 2 MiB."""
 
 _SHARE_HEADING = "Save or share this run"
+_KEEP_ORIGINAL_LABEL = (
+    "The simulator has changed, so this run might differ from the saved one. To keep the original, enter a new name."
+)
 
 
 class SaveAndShareController:
@@ -61,7 +64,7 @@ class SaveAndShareController:
 
         workspace.playback.pause()
         write = partial(self._save, serialize_session(session))
-        label = "File name"
+        label = _KEEP_ORIGINAL_LABEL if session.differs_from_saved else "File name"
         if session.document is not None:
             try:
                 name = write(_format_file_name(session))

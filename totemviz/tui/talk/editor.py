@@ -141,9 +141,9 @@ class TalkEditor:
             MenuItem(_TITLE_ROW, escape_controls(f"Title: {talk.display_title}"), escape_controls(details))
         ]
         for number, chapter in enumerate(talk.chapters, start=1):
-            items.append(
-                MenuItem(chapter.identity, escape_controls(f"{number} {chapter.title}"), describe_extent(chapter))
-            )
+            mark = "(might differ) " if chapter.might_differ else ""  # After a long title, it would be cut off.
+            label = escape_controls(f"{number} {mark}{chapter.title}")
+            items.append(MenuItem(chapter.identity, label, describe_extent(chapter)))
         # A chapter can't be restored if its branch has been deleted too.
         restorable = [entry for entry in self._session.deleted_chapters if entry[1].branch in self._session.branches]
         self._session.deleted_chapters = restorable

@@ -133,8 +133,7 @@ class Presenter:
             self.show(*place)
         elif session.resumed_from is None:
             self.show(session.talk.chapters[0])
-            if not session.warning:  # A notice would cover it.
-                self._workspace.show_notice(self._explain_paging(), is_optional=True)
+            self._workspace.show_notice(self._explain_paging(), is_optional=True)
         elif places := self.list_places_at_cursor():
             in_view = (place for place in places if place.chapter.look.view == self._stage.look.view)
             self.show(*next(in_view, places[0]))

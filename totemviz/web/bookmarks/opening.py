@@ -166,6 +166,7 @@ class _Opener:
         if simulator.look != mark.position.look:
             simulator.apply_look(mark.position.look)
         workspace.show_notice("")
+        workspace.announce_warning()
         self._bookmarker.mark_session()
 
     def _return_to_talk(self, mark: SimulationMark) -> None:
