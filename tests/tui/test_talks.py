@@ -281,7 +281,9 @@ async def test_the_end_of_a_demo_keeps_its_outcome_after_reopening():
         await user.wait_until(lambda: not user.workspace.playback.is_booting)
         while not user.workspace.stepper.is_at_outcome:
             await step(user)
-        outcome = user.workspace.stepper.headline
+        await user.wait_until(lambda: not user.simulator.second_run.is_pending)
+        await user.settle()
+        outcome = user.workspace.stepper.describe(user.simulator.narration.repeats)
         await user.press("*", "enter", "ctrl+s", "enter")
         kept = await watch_chapter(user, 0)
     assert " ".join(outcome).removeprefix("Outcome: ") in kept[0][-1]
