@@ -19,7 +19,7 @@ def blames_timeouts(outcome: Outcome) -> bool:
 
 @cache
 def simulate_fault(nodes: int, qdevice: bool, fault: str, **totem: int) -> Outcome:
-    return simulate(nodes=nodes, qdevice=qdevice, totem=totem, faults=[fault]).advance("150s").outcome()
+    return measure_first_run(simulate(nodes=nodes, qdevice=qdevice, totem=totem, faults=[fault]).advance("150s"))
 
 
 @pytest.mark.parametrize(
@@ -67,11 +67,11 @@ def test_timeouts_arent_blamed_if_another_fault_would_have_had_the_same_effect(
 
 def test_packet_loss_at_another_time_does_not_alter_the_blame() -> None:
     faults = ["loss percent=1 at=2s", "loss percent=0 at=4s", "power_loss node=3 at=60s", "loss percent=1 at=140s"]
-    assert blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance("150s").outcome())
+    assert blames_timeouts(measure_first_run(simulate(totem={"token": 30_000}, faults=faults).advance("150s")))
 
 
 def test_timeouts_are_named_if_they_nearly_get_nodes_fenced() -> None:
-    outcome = simulate(totem={"token": 23_000}, faults=["power_loss node=3"]).advance("100s").outcome()
+    outcome = measure_first_run(simulate(totem={"token": 23_000}, faults=["power_loss node=3"]).advance("100s"))
     assert not outcome.fenced
     assert "(50 s" in outcome.summary
     assert "healthy nodes" in outcome.summary
@@ -80,7 +80,7 @@ def test_timeouts_are_named_if_they_nearly_get_nodes_fenced() -> None:
 def test_token_coefficient_of_a_configuration_file_counts(tmp_path: Path) -> None:
     path = tmp_path / "corosync.conf"
     path.write_text(make_conf_text([1] * 5, "token_coefficient: 9000"), encoding="utf-8")
-    outcome = simulate(conf=path, faults=["power_loss node=5"]).advance("100s").outcome()
+    outcome = measure_first_run(simulate(conf=path, faults=["power_loss node=5"]).advance("100s"))
     assert blames_timeouts(outcome)
     assert "(66 s" in outcome.summary
 

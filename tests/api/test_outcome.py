@@ -13,6 +13,7 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.paths import ROOT
+from tests.sim.first_runs import finish_first_run, measure_first_run
 from totemviz.session.runs import trials
 from totemviz.session.storage.serialize import restore_session
 from totemviz.session.storage.share_strings import load_scenario_from_share_string
@@ -40,7 +41,7 @@ def test_a_removed_node_is_not_counted_as_quorate(fault: str, field: str) -> Non
 @pytest.mark.slow
 def test_a_node_whose_corosync_is_blocked_has_not_kept_quorum() -> None:
     faults = ["disk_fault node=3 fault=stuck at=3s", "power_loss node=1 at=4s", "power_loss node=2 at=4s"]
-    outcome = totemviz.simulate(faults=faults, ha=False).advance("20s").outcome()
+    outcome = measure_first_run(totemviz.simulate(faults=faults, ha=False).advance("20s"))
     assert outcome.hanging == ("pve3",)
     assert not outcome.kept_quorum
 
@@ -48,10 +49,10 @@ def test_a_node_whose_corosync_is_blocked_has_not_kept_quorum() -> None:
 @pytest.mark.slow
 def test_a_near_miss_is_reported_even_if_another_node_was_fenced() -> None:
     faults = ["partition nodes=3 at=5s", "pause node=2 process=pmxcfs duration=45s at=21s"]
-    outcome = totemviz.simulate(faults=faults).advance("80s").outcome()
+    outcome = measure_first_run(totemviz.simulate(faults=faults).advance("80s"))
     assert outcome.fenced == ("pve3",)
     assert 0 < outcome.watchdog_margin_s == outcome.watchdog_margins_s["pve2"] < 20
-    assert "--runs" in str(outcome)
+    assert outcome.verdict.is_close_call
 
 
 @pytest.mark.slow
@@ -63,14 +64,14 @@ def test_a_run_does_not_end_before_a_lock_expires() -> None:
 @pytest.mark.slow
 def test_figures_agree_with_the_events() -> None:
     run = totemviz.simulate(faults=["partition nodes=3"])
-    counting = run.advance("40s").outcome()
+    counting = measure_first_run(run.advance("40s"))
     fenced = run.run_until("node_fenced")
     assert (counting.fenced, fenced.node) == ((), "pve3")
     assert counting.pending_resets_s["pve3"] == pytest.approx(fenced.time_s - counting.duration_s, abs=1)
     assert counting.watchdog_margin_s == pytest.approx(run.events("watchdog_expired")[0].time_s - 60, abs=1)
     lost = run.events("quorum_changed", node=3)[-1]
-    assert run.outcome().without_quorum_s == {"pve3": pytest.approx(fenced.time_s - lost.time_s)}
-    outcome = run.finish()
+    assert measure_first_run(run).without_quorum_s == {"pve3": pytest.approx(fenced.time_s - lost.time_s)}
+    outcome = finish_first_run(run)
     restarted = run.events("guest_started")[-1]
     assert outcome.downtime_s == {"vm:110": 0, "vm:120": 0, "vm:130": pytest.approx(restarted.time_s - fenced.time_s)}
     assert (outcome.guests_down, outcome.watchdog_margins_s["pve3"], outcome.pending_resets_s) == ((), 0, {})
@@ -194,4 +195,4 @@ def test_median_of_two_writes_lies_between_them() -> None:
 def test_disk_load_names_the_omitted_host_stalls_and_a_guessed_speed(disk: str, count: int) -> None:
     options = "--nodes", 1, "--disk", disk, "--fault", "disk_load node=1 at=2s", "--for", "4s"
     outcome = json.loads(run_totemviz("run", *options, "--headless", "--json").stdout)["outcome"]
-    assert len(outcome["not_modeled"]) == count
+    assert (len(outcome["not_modeled"]), len(outcome["assumptions"])) == (1, count)

@@ -16,7 +16,9 @@ MIXED = {1: "zfs", 2: "zfs"}
 @pytest.mark.slow
 @pytest.mark.parametrize(("node", "is_blocked"), [(2, False), (3, True)])
 def test_hung_disk_blocks_pmxcfs_at_once_only_on_the_node_with_ext4(node: int, is_blocked: bool) -> None:
-    run = totemviz.simulate(filesystem=MIXED, faults=[f"disk_fault node={node} fault=stuck"]).advance("30s")
+    run = totemviz.simulate(filesystem=MIXED, faults=[f"disk_fault node={node} fault=stuck keep_wal=true"]).advance(
+        "30s"
+    )
     assert ("pmxcfs_blocked" in measure_first_run(run).states_s) == is_blocked
 
 

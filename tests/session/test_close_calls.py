@@ -25,9 +25,9 @@ def get_healthy_outcome():
     return measure_first_run(totemviz.simulate(faults=["send node=1 at=3s"]).advance("100ms"))
 
 
-def make_outcome(**changes):
+def make_outcome(longest_hang_s=0, **changes):
     outcome = replace(get_healthy_outcome(), **changes)
-    return replace(outcome, verdict=judge_run(outcome, [], None))
+    return replace(outcome, verdict=judge_run(outcome, [], longest_hang_s, None))
 
 
 @pytest.mark.parametrize(
@@ -35,9 +35,8 @@ def make_outcome(**changes):
     [
         ({"watchdog_margin_s": 24.9}, True),
         ({"watchdog_margin_s": 25.1}, False),
-        ({"states_s": {"pmxcfs_blocked": {"pve3": 25}}}, True),
-        ({"states_s": {"pmxcfs_blocked": {"pve3": 24}}}, False),
-        ({"states_s": {"pmxcfs_blocked": {"pve3": 70}}, "fenced": ("pve3",)}, False),
+        ({"longest_hang_s": 25}, True),
+        ({"longest_hang_s": 24}, False),
         ({"states_s": {"lossy": {"pve3": 900}, "removed": {"pve3": 2}}}, True),
         ({"states_s": {"lossy": {"pve3": 900}, "token_lost": {"pve3": 0}}}, False),
         ({"states_s": {"off": {"pve3": 900}, "removed": {"pve3": 900}}}, False),
@@ -149,9 +148,16 @@ def test_answer_says_if_a_repeat_is_too_long(monkeypatch):
 
 
 @pytest.mark.slow
-def test_backup_on_a_fast_disk_needs_no_repeat():
-    verdict = totemviz.simulate(faults=["disk_load node=3"]).finish().verdict
-    assert (verdict.fenced, verdict.is_close_call, verdict.runs) == ((), False, 1)
+@pytest.mark.parametrize(("fault", "fenced"), [("disk_load node=3", ()), ("disk_fault node=3 fault=stuck", ("pve3",))])
+def test_clear_result_needs_no_repeat(fault, fenced):
+    verdict = totemviz.simulate(faults=[fault]).finish().verdict
+    assert (verdict.fenced, verdict.is_close_call, verdict.runs) == (fenced, False, 1)
+
+
+@pytest.mark.slow
+def test_long_hang_is_a_close_call_even_without_a_watchdog():
+    run = totemviz.simulate(ha=False, faults=["stall_disk node=3 duration=40s at=5s"]).advance("35s")
+    assert measure_first_run(run).verdict.is_close_call
 
 
 @pytest.mark.nightly

@@ -30,7 +30,7 @@ from totemviz.views.drawing.context import RenderContext
 OLD = "cores: 2"
 NEW = "cores: 4"
 ERASED = "RAM erased"
-STALL = do.StallDisk(node=3, duration=Duration(30 * SECOND))
+STALL = do.StallDisk(node=3, duration=Duration(30 * SECOND), keep_wal=True)
 
 
 def draw_racks(tour: Tour) -> list[DrawnRack]:
@@ -460,7 +460,7 @@ def test_delayed_copy_is_marked() -> None:
 
 def kill_pmxcfs_on_a_while_b_is_blocked() -> Tour:
     tour = start(Picture.RACK, nodes=4)
-    tour.act(do.StallDisk(node=2, duration=Duration(20 * SECOND)))
+    tour.act(do.StallDisk(node=2, duration=Duration(20 * SECOND), keep_wal=True))
     tour.forward()
     write(tour, 4)
     step_to_ok(tour)

@@ -77,6 +77,7 @@ def test_first_run_has_a_checkpoint_during_a_short_fault(ha, at):
         (["disk_fault node=3 fault=stuck"], {"host_model": "article"}, 999),
         (["disk_fault node=3 fault=stuck"], {}, None),
         (["disk_fault node=3 fault=full"], {}, None),
+        (["disk_fault node=3 fault=lies"], {}, None),
         ([f"{STALL} keep_wal=true"], {}, None),
         ([STALL, "fill_wal node=3 percent=45"], {}, 450),
         (["fill_wal node=3 percent=45", STALL], {}, 450),

@@ -8,6 +8,7 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.paths import ROOT
+from tests.sim.first_runs import measure_first_run
 from tests.sim.runs import find_events, run_faults, seconds
 from totemviz.api.run import Run
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
@@ -285,7 +286,7 @@ def test_ha_manager_can_undo_a_command_that_was_written_to_its_queue(queued: str
 
 def test_only_a_refusal_gives_advice() -> None:
     run = totemviz.simulate(faults=["skew_clock node=1 offset=1s at=1s", "skew_clock node=1 offset=1s at=2s"])
-    [sentence] = run.advance("2s").outcome().without_effect
+    [sentence] = measure_first_run(run.advance("2s")).without_effect
     with pytest.raises(UserError) as refusal:
         run.inject("skew_clock node=1 offset=1s")
     reason, advice = str(refusal.value).rpartition(": ")[2].split("; ")

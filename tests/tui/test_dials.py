@@ -88,7 +88,7 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
         await user.submit("90")
         assert [chains[0].position.value for chains in experiment.results[-2:]] == [
             "usb-stick",
-            "60.18 fsyncs/s and 90 MB/s",
+            "60 fsyncs/s and 90 MB/s",
         ]
         await user.wait_until(lambda: experiment.chain.is_complete)
         verdict = describe_verdict(experiment.chain)
@@ -148,13 +148,14 @@ def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() ->
         experiment.race_ns = race_s * SECOND
         picture = draw_dial(experiment, 80, 23)
         assert not picture.chains
+        zone_x = picture.canvas.get_text(picture.positions[0].y).index("┃")
         for chain, row in zip(experiment.list_all_chains(), picture.positions, strict=False):
             line = picture.canvas.get_text(row.y)
             write_s = 60 if is_fenced(chain) else find_slowest_write_ns(chain) / SECOND
-            lane_width = line.index("┃") - re.search("[▆┄]", line).start()
+            lane_width = zone_x - re.search("[▆┄]", line).start()
             length = measure_drawn_bar(picture.canvas, row.y)
             assert length == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
-            assert (judge_disk(chain) in line) == (write_s <= race_s)
+            assert (("fenced" if is_fenced(chain) else judge_disk(chain)) in line) == (write_s <= race_s)
 
     experiment.race_ns = None
     assert not draw_dial(experiment, 120, 40).chains, "no panel is added after the race"

@@ -108,7 +108,7 @@ class Traveler:
             if user.workspace.stepper.is_at_outcome:
                 break
         assert user.workspace.stepper.is_at_outcome
-        assert user.simulator.narration.text in " ".join(user.text.split()), user.text
+        assert user.simulator.narration.text in " ".join(user.text.split()).replace("- ", "-"), user.text
         Tour(user.workspace.stepper).check_cascade()
 
     async def _rewind(self) -> None:

@@ -24,7 +24,7 @@ from totemviz.templating import TemplateEngine
 _VALUE_ARGUMENTS = ("percent", "delay", "jitter", "offset", "profile", "value")
 _MAINTENANCE_COMMANDS = frozenset({"node-maintenance", "disarm-ha", "arm-ha"})
 _ASSUMPTIONS = {
-    "full_wal": "a nearly full write-ahead log on {nodes}",
+    "full_wal": "a nearly full write-ahead log",
     "separate_switches": "a separate switch for each link",
 }
 
@@ -158,9 +158,9 @@ def describe_caution(action: Intervened) -> str:
     return ENGINE.render(get_action_row(action).caution, action.arguments)
 
 
-def describe_assumption(name: str, nodes: str) -> str:
-    """Return a noun phrase for `Intervened.assumption`, given the names of the nodes that it is about."""
-    return _ASSUMPTIONS.get(name, name).replace("{nodes}", nodes)
+def describe_assumption(name: str) -> str:
+    """Return a noun phrase for `Intervened.assumption`."""
+    return _ASSUMPTIONS.get(name, name)
 
 
 def describe_action_tile(action: Intervened, format_nodes: NodeFormatter) -> list[str]:

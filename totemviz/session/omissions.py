@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
+from totemviz.events.actions import describe_assumption
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.grouping import group_by
-from totemviz.model.narration.cause_text import list_assumptions
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.spans.periods import collect_nodes, select_spans
@@ -28,7 +28,7 @@ def list_caveats(state: ClusterState, phraser: Phraser, since_ns: int = 0) -> Ca
     return Caveats(
         unsupported=tuple(_iter_unsupported(state, spans)),
         assumptions=(
-            *list_assumptions(spans, phraser),
+            *_iter_action_assumptions(spans, phraser),
             *_iter_kept_levels(state, spans, phraser),
             *_iter_guesses(state, spans, phraser),
         ),
@@ -41,6 +41,14 @@ def _iter_unsupported(state: ClusterState, spans: Sequence[Span]) -> Iterator[st
     has_slow_link = bool(select_spans(spans, State.DELAYED, State.SLIGHTLY_DELAYED, State.LOSSY))
     if has_slow_link and state.longest_round_trip_ns >= MAX_SUPPORTED_LATENCY_MS * MS:
         yield f"a ping time of {MAX_SUPPORTED_LATENCY_MS} ms or more between nodes"
+
+
+def _iter_action_assumptions(spans: Sequence[Span], phraser: Phraser) -> Iterator[str]:
+    for name, group in group_by(spans, lambda span: span.intervention and span.intervention.assumption).items():
+        if name == "full_wal":
+            yield f"{describe_assumption(name)} on {phraser.name_nodes(sorted(collect_nodes(group)))}"
+        elif name:
+            yield describe_assumption(name)
 
 
 def _iter_kept_levels(state: ClusterState, spans: Sequence[Span], phraser: Phraser) -> Iterator[str]:

@@ -14,8 +14,10 @@ import pytest
 from msgspec.json import encode as json_encode
 from msgspec.structs import replace
 
+import totemviz
 from tests.commands import run_totemviz
 from tests.paths import ROOT
+from tests.sim.first_runs import finish_first_run
 from totemviz import version
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.dials import background, cache
@@ -76,7 +78,7 @@ def test_every_position_has_the_outcome_of_a_headless_run(example: Path, monkeyp
     runs = [position["runs"][1] for position in positions]
     assert [sum(each["fell_after_s"] is not None for each in run["dominoes"]) for run in runs] == [1, 2, 3]
     for run in runs:
-        assert run["outcome"] == run_headless(run["scenario"])
+        assert run["outcome"] == json.loads(json_encode(finish_first_run(totemviz.simulate(run["scenario"]))))
 
 
 @pytest.mark.slow
@@ -88,16 +90,16 @@ def test_run_with_a_filled_log_opens_as_it_was_reported(name: str, value: str, r
     experiment = open_bundled(name)
     chain = experiment.results[experiment.dial.file.values.index(value)][-1]
     run = chain.runs[repetition]
-    assert run_headless(encode_share_string(chain.create_scenario(run))) == json.loads(json_encode(run.outcome))
+    assert finish_first_run(totemviz.simulate(encode_share_string(chain.create_scenario(run)))) == run.outcome
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("value", "chain_index"), [("45s", 0), pytest.param("55s", 1, marks=pytest.mark.nightly)])
 def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_index: int) -> None:
     chain = complete_chain(open_bundled("fsync-stall"), value, chain_index)
-    faults = ("--fault", f"stall_disk node=3 duration={value} at=12s", "--fault", "write node=1 at=12s")
-    outcome = run_headless("--host-model", chain.model.value, *faults)
-    del chain.runs[1:]  # The later runs have other timings and a fuller log.
+    faults = [f"stall_disk node=3 duration={value} at=12s", "write node=1 at=12s"]
+    outcome = json.loads(json_encode(finish_first_run(totemviz.simulate(host_model=chain.model.value, faults=faults))))
+    del chain.runs[1:]  # The later runs have other timing and other levels.
     run = chain.worst_run
     assert run.outcome.duration_s < outcome["duration_s"]
     assert run.outcome.states_s == outcome["states_s"]
@@ -125,7 +127,7 @@ def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: Sta
 
 @pytest.mark.slow
 def test_result_that_depends_on_timing_is_marked() -> None:
-    chain = complete_chain(open_bundled("fsync-stall"), "7s", 1)
+    chain = complete_chain(open_bundled("fsync-stall"), "1s", 1)
     assert [state for state in chain.states if chain.depends_on_timing(Domino(state))] == [State.PMXCFS_BLOCKED]
     assert chain.worst_run.fallen[-1].state is State.PMXCFS_BLOCKED
     assert "of 3" in describe_worst_fall(chain, chain.worst_run)
@@ -145,8 +147,8 @@ def test_every_position_runs_once_before_any_is_repeated() -> None:
 
 @pytest.mark.slow
 def test_worst_run_has_the_most_fenced_nodes() -> None:
-    experiment = open_bundled("packet-loss")
-    chain = complete_chain(experiment, 20)
+    experiment = open_bundled("switch-outage")
+    chain = complete_chain(experiment, "50s")
     counts = [len(run.outcome.fenced) for run in chain.runs]
     assert len(set(counts)) > 1
     for _ in chain.runs:
@@ -337,7 +339,7 @@ def test_bundled_dial_fits_a_cluster_without_its_nodes(name: str) -> None:
 def test_worst_run_decides_the_verdict_on_a_disk() -> None:
     chain = complete_chain(DialExperiment(find_dial("system-disk"), 1, RunCache()), "nvme")
     assert judge_disk(chain) is Verdict.GOOD
-    chain.run_count = 3
+    chain.planned_count = 3
     assert judge_disk(chain) is None
     assert not describe_result(chain)
     fast = chain.runs[0]

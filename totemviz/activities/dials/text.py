@@ -1,5 +1,6 @@
 """The text for a dial's results, which the screen, the web page, and the command line share."""
 
+import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 
@@ -211,6 +212,15 @@ def describe_progress(chain: Chain) -> str:
     return f"The result isn't final yet ({len(chain.runs)} of {chain.run_count} runs simulated)."
 
 
+def _describe_first_caveats(chain: Chain) -> list[str]:
+    """Return the caveats of a chain's first run for the screen, which shows the nodes by their letters."""
+    if not chain.runs:
+        return []
+    outcome = chain.outcomes[0]
+    lines = get_caveats(outcome)._replace(unsupported=()).describe()
+    return [re.sub(r"[\w-]+", lambda word: outcome.letters.get(word[0], word[0]), line) for line in lines]
+
+
 def choose_note(experiment: DialExperiment) -> str:
     """Return the remarks about the selected position, starting with the most important one."""
     chain = experiment.chain
@@ -224,5 +234,5 @@ def choose_note(experiment: DialExperiment) -> str:
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")
     remarks = " ".join(filter(None, sentences))
-    caveats = list_caveat_lines(chain)
+    caveats = _describe_first_caveats(chain)
     return " ".join(filter(None, [remarks, *caveats] if remarks else [*caveats, experiment.dial.file.note]))

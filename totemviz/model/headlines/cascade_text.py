@@ -8,12 +8,11 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from totemviz.events.actions import apply_to_nodes, describe_action, describe_caution
+from totemviz.events.actions import apply_to_nodes, describe_action, describe_assumption, describe_caution
 from totemviz.events.events import UNKNOWN, Intervened
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration, join_with_and
 from totemviz.model.narration import token_text
-from totemviz.model.narration.cause_text import list_assumptions
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.spans.periods import collect_nodes, select_spans
@@ -30,9 +29,12 @@ MAX_UNDATED_NS = 500 * MS
 def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
     """Return the main clause of a cascade step, followed by further sentences."""
     if step.kind is StepKind.ACTION:
-        commands = (describe_action(action, phraser.name_nodes) for action in _merge_actions(step.spans))
+        actions = _merge_actions(step.spans)
+        commands = join_with_and(describe_action(action, phraser.name_nodes) for action in actions)
         prefix = "" if step.is_slide else "action: "
-        return [prefix + join_with_and(commands), *_explain_action(step, state, phraser)]
+        assumptions = dict.fromkeys(describe_assumption(action.assumption) for action in actions if action.assumption)
+        suffix = f", assuming {join_with_and(assumptions)}" if assumptions else ""
+        return [prefix + commands + suffix, *_explain_action(step, state, phraser)]
     # An instantaneous state has already ended, but the headline uses the present tense.
     spans = [replace(span, end_ns=None) if span.row.is_moment else span for span in step.spans]
     row = spans[0].row
@@ -104,8 +106,6 @@ def _explain_action(step: Step, state: ClusterState, phraser: Phraser) -> list[s
     if actions and all(action.no_effect_reason for action in actions):
         return [f"This has no immediate effect: {actions[0].no_effect_reason}."]
     sentences = []
-    if assuming := [span for span in step.spans if span.intervention and span.intervention.assumption]:
-        sentences.append(f"This assumes {join_with_and(list_assumptions(assuming, phraser))}.")
     if actions and (caution := describe_caution(actions[0])):
         sentences.append(caution)
     if cut_off := [span for span in select_spans(step.effects, State.QNETD_UNREACHABLE) if not span.has_recovered]:

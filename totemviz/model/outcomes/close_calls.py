@@ -26,19 +26,19 @@ CLOSE_CALL_S = (CLIENT_TIMEOUT_S - ROUND_S) / 2
 """With other timing, a wait can be twice as long, and can begin a whole HA round after a watchdog update."""
 
 
-def judge_run(outcome: Outcome, faults: Sequence[Span], observed_s: float | None) -> Verdict:
+def judge_run(outcome: Outcome, faults: Sequence[Span], longest_hang_s: float, observed_s: float | None) -> Verdict:
     """Return the verdict of a single run.
 
     Args:
         outcome: The outcome, including its watchdog margins.
         faults: The faults that were injected if there are several, as from `list_candidate_faults`.
+        longest_hang_s: The longest time for which /etc/pve hung at a stretch, on a node that wasn't fenced.
         observed_s: The value of `Verdict.observed_s`.
     """
-    survivors = [name for name in outcome.letters if name not in outcome.fenced]
-    hangs_s = outcome.states_s.get(State.PMXCFS_BLOCKED, {})
+    has_survivor = len(outcome.fenced) < len(outcome.letters)
     has_small_margin = outcome.watchdog_margin_s is not None and outcome.watchdog_margin_s < CLOSE_CALL_S
-    has_long_hang = any(hangs_s.get(name, 0) >= CLOSE_CALL_S for name in survivors)
-    is_close_call = bool(survivors) and (
+    has_long_hang = longest_hang_s >= CLOSE_CALL_S
+    is_close_call = has_survivor and (
         has_small_margin or has_long_hang or _has_loss_changed_membership(outcome) or any(map(_is_disk_fault, faults))
     )
     return Verdict(

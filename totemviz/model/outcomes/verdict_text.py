@@ -13,6 +13,7 @@ from totemviz.model.outcomes.close_calls import (
 )
 from totemviz.model.outcomes.outcome import Outcome, describe_broken_guarantees, format_time, list_broken_guarantees
 from totemviz.model.outcomes.verdict import Verdict, VerdictText
+from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.units import MINUTE, SECOND
 
 
@@ -46,9 +47,11 @@ def _describe_repeats(verdict: Verdict) -> str:
     repeats = format_count(verdict.runs - 1, "repeat")
     if verdict.watchdog_margin_s is None or verdict.watchdog_margin_s >= CLOSE_CALL_S:
         return f"This counts as a close call, but none of its {repeats} with other timing ended worse."
+    margin = format_time(verdict.watchdog_margin_s)
+    risk = ", so a real node might be fenced" if verdict.watchdog_margin_s < ROUND_S else ""
     return (
-        f"This was a close call. None of its {repeats} with other timing ended worse, but a watchdog had only "
-        f"{format_time(verdict.watchdog_margin_s)} left, so a real node might be fenced."
+        f"This was a close call. None of its {repeats} with other timing ended worse, but a watchdog had only {margin} "
+        f"left{risk}."
     )
 
 

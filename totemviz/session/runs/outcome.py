@@ -14,8 +14,8 @@ from totemviz.model.outcomes.measurements import measure_watchdog_margins_s, mea
 from totemviz.model.outcomes.outcome import Outcome
 from totemviz.model.outcomes.outcome_builder import build_outcome
 from totemviz.model.outcomes.simulation_summary import complete_summary
+from totemviz.model.outcomes.verdict import Verdict
 from totemviz.model.spans.periods import list_candidate_faults, list_periods, select_spans
-from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.settling import measure_observation_s
 from totemviz.protocols.ha.daemon_base import ROUND_S
@@ -46,16 +46,19 @@ def measure_outcome(session: Simulation, since_ns: int = 0) -> Outcome:
     # A fault at time 0 is part of the setup, so in that case, start measuring after the cluster has booted.
     outcome = _add_measurements(outcome, session, events, since_ns=min(faults_ns, default=0) or READY_TIME)
     caveats = list_caveats(state, Phraser.with_host_names(state, now_ns), since_ns)
-    verdict = judge_run(outcome, _list_combined_faults(state, since_ns, now_ns), measure_observation_s(state, now_ns))
+    verdict = _judge_run(outcome, state, since_ns, now_ns)
     outcome = replace(outcome, verdict=verdict, **caveats._asdict())
     return replace(outcome, summary=complete_summary(outcome, state, now_ns))
 
 
-def _list_combined_faults(state: ClusterState, since_ns: int, now_ns: int) -> list[Span]:
-    """Return the faults that were in effect from `since_ns` on, or [] unless there are several."""
+def _judge_run(outcome: Outcome, state: ClusterState, since_ns: int, now_ns: int) -> Verdict:
     periods = [period for period in list_periods(state.spans, now_ns) if not period.has_ended(since_ns)]
     start_id = min((span.id for span in state.spans if span.start_ns >= since_ns), default=None)
-    return list_candidate_faults(state.spans, periods, start_id)
+    faults = list_candidate_faults(state.spans, periods, start_id)
+    hangs = select_spans(periods, State.PMXCFS_BLOCKED)
+    survived = (hang for hang in hangs if state.nodes[hang.node].info.name not in outcome.fenced)
+    longest_hang_ns = max((hang.get_duration_ns(now_ns) for hang in survived), default=0)
+    return judge_run(outcome, faults, longest_hang_ns / SECOND, measure_observation_s(state, now_ns))
 
 
 def _find_end_of_startup_ns(state: ClusterState, now_ns: int) -> int:

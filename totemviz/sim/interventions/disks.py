@@ -29,7 +29,7 @@ class DiskFault(Intervention, frozen=True, kw_only=True):
 
     pmxcfs calls fsync only in a checkpoint, which runs when the write-ahead log is full. A simulation starts with a
     nearly empty log, so a fault could be over before any fsync meets it. Therefore, the log is nearly full when a fault
-    that affects fsync begins, unless `keep_wal` is true or a `fill_wal` has given the level.
+    that delays fsync begins, unless `keep_wal` is true or a `fill_wal` has given the level.
     """
 
     node: int
@@ -147,6 +147,8 @@ class InjectDiskFault(DiskFault, frozen=True, kw_only=True, tag="disk_fault"):
         return self.fault not in ("full", "io_error")  # These fail the write, which comes before any fsync.
 
     def _fills_wal(self, world: SimulationApi) -> bool:
+        if self.fault == "lies":  # A checkpoint wouldn't stall.
+            return False
         # In the recordings, a hung ext4 disk blocks pmxcfs within seconds, in a write.
         host = world.hosts[self.node]
         can_block_write = host.disk.filesystem is FileSystem.EXT4 and host.processes.model is HostModel.MEASURED
@@ -168,7 +170,7 @@ class FillWal(Intervention, frozen=True, kw_only=True, tag="fill_wal"):
     that is already fuller is left unchanged, unless `exact` is true.
 
     This gives the level for the node's disk faults from then on. Otherwise, the log is nearly full when a fault that
-    affects fsync begins, except for a stuck ext4 disk in the measured model. With `keep_wal`, a fault leaves the log as
+    delays fsync begins, except for a stuck ext4 disk in the measured model. With `keep_wal`, a fault leaves the log as
     it is.
     """
 

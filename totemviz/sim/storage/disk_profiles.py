@@ -61,8 +61,8 @@ class DiskProfile(msgspec.Struct, frozen=True):
 
     @property
     def write_speed(self) -> str:
-        """The transfer rate in MB/s as text that `get_profile` accepts, without the unit."""
-        return f"{self.transfer_mb_per_second:.7g}"
+        """The transfer rate in MB/s for display, without the unit."""
+        return f"{self.transfer_mb_per_second:,.7g}"
 
     def sample_sync_ns(self, rng: Random) -> int:
         """Return a random sync latency in nanoseconds, which is at least 1.
