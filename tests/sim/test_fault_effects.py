@@ -363,7 +363,7 @@ def test_a_fault_that_finds_nothing_to_act_on_is_reported() -> None:
 @pytest.mark.slow
 def test_a_disk_fault_on_a_node_that_is_off_is_reported() -> None:
     run = totemviz.simulate(faults=["power_loss node=3 at=1s", "stall_disk node=3 duration=9s at=2s"]).advance("2s")
-    assert len(run.outcome().without_effect) == 1
+    assert len(measure_first_run(run).without_effect) == 1
 
 
 def test_starting_a_running_qnetd_host_keeps_its_connections() -> None:
