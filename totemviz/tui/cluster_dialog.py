@@ -28,7 +28,7 @@ from totemviz.tui.workspace.state import Workspace
 MAX_NUMBER_CHARS = 20
 NODE_COUNTS = range(1, 17)
 """The sizes that the dialog offers. A larger cluster is slow to start, and needs much more memory."""
-TOKEN_TIMEOUTS_MS = range(200, 3_600_001)
+TOKEN_TIMEOUTS_MS = range(400, 3_600_001)
 """The token timeouts that the dialog offers. Corosync accepts all of them, with any of these numbers of nodes."""
 
 _ON_OFF = {"on": "On", "off": "Off"}
