@@ -111,10 +111,11 @@ def test_until_reaches_any_time(time_s: int) -> None:
 
 @pytest.mark.slow
 def test_repeated_runs_are_the_same_on_any_number_of_cpus_and_can_be_opened(monkeypatch: pytest.MonkeyPatch) -> None:
+    options = "--no-ha", "--fault", "fail_switch duration=4.6s at=3s", "--for", "12s"  # The ending depends on timing.
     outputs = []
     for cpus in (1, 3):
         monkeypatch.setattr(trials, "count_cpus", lambda cpus=cpus: cpus)
-        outputs.append(run_totemviz("run", *SHORT_RUNS, "--shift", "1ms", "--runs", 6, "--json").stdout)
+        outputs.append(run_totemviz("run", *options, "--shift", "1ms", "--runs", 6, "--json").stdout)
     assert outputs[0] == outputs[1]
     groups = json.loads(outputs[0])["groups"]
     assert len(groups) > 1

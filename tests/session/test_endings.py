@@ -4,10 +4,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice, product
 
+import msgspec
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
+from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
+from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from tests.session.tour import Tour, start
 from tests.tiers import IS_NIGHTLY, mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
@@ -369,9 +372,14 @@ LATE_LINK = (4, 14_375)
 @pytest.mark.slow
 @pytest.mark.parametrize("restart", mark_all_but([LATE_LINK], RESTARTS, pytest.mark.nightly), ids=str)
 def test_restart_takes_few_presses(restart: tuple[int, int]) -> None:
-    """Depending on the phase of knet's pings, one link comes up only after the node has rejoined."""
+    """Depending on the phase of its pings, an older knet brings one link up only after the node has rejoined."""
     nodes, restart_ms = restart
-    session = start(nodes=nodes, fault=(f"power_loss node={nodes} at=5s",)).session
+    scenario, conf = build_scenario(ClusterOptions(nodes=nodes, fault=(f"power_loss node={nodes} at=5s",)))
+    if restart == LATE_LINK:  # The current knet brings up all links in time.
+        scenario = msgspec.structs.replace(scenario, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6)
+        conf = apply_quirks(conf, COROSYNC_3_1_QUIRKS)
+    session = Simulation(scenario, conf)
+    session.warm_up()
     session.advance(restart_ms * MS - session.cursor_time_ns)
     tour = Tour(Stepper(session))
     tour.act(do.StartNode(node=nodes))
@@ -493,7 +501,7 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         ),
         (["partition nodes=3", "expected_votes node=3 votes=1 at=15s"], "avoided", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
-        (["pause node=2 duration=5s at=20s"], "out of the membership", True),
+        (["pause node=3 duration=5.8s at=20s"], "out of the membership", True),
         pytest.param(["pause node=3 process=host duration=3min"], "recovered", True, marks=pytest.mark.nightly),
         (["break_watchdog node=3", "pause node=3 process=host duration=3min"], "recovered", False),
     ],

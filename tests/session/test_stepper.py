@@ -82,7 +82,8 @@ def test_article_stall_topples_one_domino_per_step_and_explains_each() -> None:
     states = [step.spans[0].state for step in steps if step.kind is StepKind.BEGINS]
     dominoes = "fsync_stalled pmxcfs_blocked corosync_blocked token_stuck write_slow token_timeout removed"
     assert states[:7] == dominoes.split()
-    assert states.index(State.PMXCFS_DISCONNECTED) == states.index(State.LOCK_LOST) - 1
+    assert states.index(State.NO_QUORUM) == states.index(State.LOCK_LOST) - 1
+    assert State.PMXCFS_DISCONNECTED not in states
     assert State.WRITE_SLOW in [step.spans[0].state for step in steps if step.kind is StepKind.ENDS]
 
 

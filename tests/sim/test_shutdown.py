@@ -71,7 +71,7 @@ def test_reboot_is_forced_after_30_minutes(fault, boots_s):
 
 
 @pytest.mark.slow
-def test_reboot_that_version_2_5_saved_opens_whole_and_warns_that_it_might_differ():
+def test_reboot_that_version_2_5_saved_opens_whole_and_keeps_its_event_ids_and_step_counts():
     session = restore_session(*load_scenario(Path(__file__).parent / "data" / "reboot-saved-by-2.5.toml"))
     reboot, power_loss = session.scenario.interventions
     assert (type(reboot), reboot.at, reboot.node, reboot.reboot) == (ShutDownNode, seconds(25), 1, True)
@@ -82,5 +82,4 @@ def test_reboot_that_version_2_5_saved_opens_whole_and_warns_that_it_might_diffe
     assert list_times_s(session.world, NodeBooted) == [100]
     assert not list_times_s(session.world, NodeFenced)
     assert session.cursor.state.guests["vm:110"].runs_on == (1,)
-    # The links of the rebooted node come up earlier than in version 2.5, which changes the later event IDs.
-    assert "simulator has changed" in session.restore_warning
+    assert not session.restore_warning

@@ -137,13 +137,13 @@ def test_offer_follows_the_duration_of_the_solution_and_can_be_declined() -> Non
     solution_s = (solved.session.cursor_time_ns - start_ns) / SECOND
 
     run = open_task("catching-up", 0)
-    act(run, RestoreLinks(), CutPower(node=3))
+    act(run, RestoreLinks(), CutLinks(nodes=(3,)))
     assert not run.is_undo_offered
     waited_s = wait_for_pause_s(run)
     assert waited_s == pytest.approx(2 * solution_s + 1, abs=0.3)
     assert run.is_undo_offered
     assert wait_for_pause_s(run) == pytest.approx(9 * waited_s, abs=0.5)
-    act(run, StartNode(node=3))
+    act(run, RestoreLinks())
     assert not run.is_undo_offered
     wait_for_pause_s(run)
     assert run.phase is Phase.EXPLAIN

@@ -463,8 +463,10 @@ def test_checkpoint_after_a_release_drains_the_log_and_the_rescue_gets_an_ending
     assert cells[3] < cells[0] / 10
 
     article, real = run.clusters
-    assert article.list_writes(VICTIM)[-2].failed
-    assert re.search(r"ok .* offline .* ok", "\n".join(read_figures(run)[0]))
+    *_, hung_write, next_write, _ = article.list_writes(VICTIM)
+    assert hung_write.failed
+    assert next_write.succeeded
+    assert re.search(r"ok .* ok .* ok", "\n".join(read_figures(run)[0]))
     run_for(run, 15)
     assert run.has_ended
     assert not run.should_compare()

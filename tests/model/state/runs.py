@@ -135,4 +135,6 @@ def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
     if machine.state is not RECOVERY:
         return {*machine.regular.slots}
     recovered = (decode(slot.mcast.payload) for slot in machine.recovery.slots.values())
-    return {*machine.regular.slots} | {message.seq for message in recovered if message.ring_id == machine.old_ring_id}
+    # A node that is already operational can send a message of the new ring, which lands in the old ring's queue.
+    regular = {seq for seq, slot in machine.regular.slots.items() if slot.mcast.ring_id == machine.old_ring_id}
+    return regular | {message.seq for message in recovered if message.ring_id == machine.old_ring_id}
