@@ -154,6 +154,7 @@ def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() ->
             write_s = 60 if is_fenced(chain) else find_slowest_write_ns(chain) / SECOND
             lane_width = zone_x - re.search("[▆┄]", line).start()
             length = measure_drawn_bar(picture.canvas, row.y)
+            length -= len("▆ fenced ") if "fenced" in line else 0  # These cells are beyond the lane.
             assert length == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
             assert (("fenced" if is_fenced(chain) else judge_disk(chain)) in line) == (write_s <= race_s)
 
