@@ -84,7 +84,8 @@ class FilesPage(ScrollingPage):
         self._paths = list(marks)
         if self.selected_path not in marks:
             changed_paths = [path for path in marks if marks[path] != SAME]
-            self.selected_path = next(iter(changed_paths or marks), "")
+            default_paths = ["corosync.conf"] if "corosync.conf" in marks else list(marks)
+            self.selected_path = next(iter(changed_paths or default_paths), "")
         tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
         rows = height - HEADING_HEIGHT
         selected_index = self._paths.index(self.selected_path) if self._paths else 0
