@@ -39,6 +39,7 @@ def make_outcome(longest_hang_s=0, **changes):
         ({"longest_hang_s": 24}, False),
         ({"states_s": {"lossy": {"pve3": 900}, "removed": {"pve3": 2}}}, True),
         ({"states_s": {"lossy": {"pve3": 900}, "token_lost": {"pve3": 0}}}, False),
+        ({"states_s": {"lossy": {"pve3": 60}, "token_timeout": {"pve3": 9}}, "watchdog_margin_s": 34}, True),
         ({"states_s": {"off": {"pve3": 900}, "removed": {"pve3": 900}}}, False),
         ({"states_s": {"lossy": {"pve3": 900}, "removed": {"pve3": 2}}, "fenced": ("pve1", "pve2", "pve3")}, False),
     ],

@@ -13,7 +13,7 @@ from totemviz.events.actions import ActionTopic, get_action_row
 from totemviz.events.state_table import get_row
 from totemviz.events.status import State
 from totemviz.model.outcomes.endings import classify_ending
-from totemviz.model.outcomes.outcome import Outcome
+from totemviz.model.outcomes.outcome import USUAL_WATCHDOG_MARGIN_S, Outcome
 from totemviz.model.outcomes.verdict import Verdict
 from totemviz.model.spans.spans import Span
 from totemviz.protocols.ha.daemon_base import ROUND_S
@@ -39,7 +39,7 @@ def judge_run(outcome: Outcome, faults: Sequence[Span], longest_hang_s: float, o
     has_small_margin = outcome.watchdog_margin_s is not None and outcome.watchdog_margin_s < CLOSE_CALL_S
     has_long_hang = longest_hang_s >= CLOSE_CALL_S
     is_close_call = has_survivor and (
-        has_small_margin or has_long_hang or _has_loss_changed_membership(outcome) or any(map(_is_disk_fault, faults))
+        has_small_margin or has_long_hang or _has_harmful_loss(outcome) or any(map(_is_disk_fault, faults))
     )
     return Verdict(
         fenced=outcome.fenced,
@@ -50,10 +50,13 @@ def judge_run(outcome: Outcome, faults: Sequence[Span], longest_hang_s: float, o
     )
 
 
-def _has_loss_changed_membership(outcome: Outcome) -> bool:
+def _has_harmful_loss(outcome: Outcome) -> bool:
+    """Return whether lasting packet loss changed the membership, or delayed a watchdog update."""
     rows = [get_row(State(state)) for state in outcome.states_s]
     has_lasting_loss = any(row.is_erratic and row.depends_on_luck for row in rows)
-    return has_lasting_loss and (State.REMOVED in outcome.states_s or State.SEPARATED in outcome.states_s)
+    has_other_members = State.REMOVED in outcome.states_s or State.SEPARATED in outcome.states_s
+    has_late_update = outcome.watchdog_margin_s is not None and outcome.watchdog_margin_s < USUAL_WATCHDOG_MARGIN_S
+    return has_lasting_loss and (has_other_members or has_late_update)
 
 
 def _is_disk_fault(fault: Span) -> bool:
