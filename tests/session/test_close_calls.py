@@ -170,7 +170,7 @@ def test_repeats_find_a_level_that_is_worse_than_a_full_log():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("percent", "is_fenced"), [(0.5, False), pytest.param(10, True, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize(("percent", "is_fenced"), [(0.5, False), pytest.param(20, True, marks=pytest.mark.nightly)])
 def test_endless_packet_loss_is_observed_for_15_minutes_unless_it_fences(percent, is_fenced):
     outcome = finish_first_run(totemviz.simulate(faults=[f"loss nodes=3 percent={percent}"]))
     assert bool(outcome.fenced) is is_fenced

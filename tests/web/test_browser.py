@@ -634,7 +634,7 @@ def check_dial_turns_by_touch(user: BrowserUser) -> None:
     user.wait_for_text("■ disk stalled")
     user.drag_between_terminal_texts("●", "1 ms")
     user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
-    user.wait_for_text("A file is written")  # This note appears only when all runs of the position have finished.
+    user.wait_for_text("written meanwhile")  # This note appears only when all runs of the position have finished.
     user.press("End")
     user.page.wait_for_selector("#headline:has-text('stalls for 100 s')", state="attached")
     assert "Simulating" not in user.visible_text  # The site includes the results.

@@ -1,6 +1,5 @@
 """The verdict, which is the answer to a what-if question over a run and its repeats. `close_calls` determines it."""
 
-import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -57,8 +56,10 @@ class VerdictText(NamedTuple):
         return list(filter(None, parts))
 
     def surround_text(self, observation: str, text: str) -> str:
-        """Return the result of `surround` as a paragraph, given the sentences about the first run as one."""
-        return " ".join(self.surround(observation, re.split(r"(?<=\.) ", text)))
+        """Return the whole answer as a paragraph. It doesn't split `text`, whose sentences refer to each other."""
+        if self.worse_result:
+            return " ".join(self.surround(observation, [text]))
+        return " ".join(filter(None, [observation, text, self.remark]))
 
 
 NO_VERDICT_TEXT = VerdictText()

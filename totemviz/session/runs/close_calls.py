@@ -91,7 +91,7 @@ def conclude(scenario: Scenario, outcomes: Sequence[Outcome], shift_ns: int = 0)
     first = outcomes[0]
     verdict = judge_runs(outcomes)
     observation = describe_observation(verdict.observed_s)
-    own_summary = first.summary.replace(f" {observation}", "") if observation else first.summary
+    own_summary = first.summary.removeprefix(observation).lstrip()
     summary = describe_verdict(outcomes).surround_text(observation, own_summary)
     index = find_second_run(outcomes)
     if index is None:
