@@ -63,10 +63,10 @@ def test_repeats_stop_after_eight_runs_or_at_another_fencing():
     assert find_second_run([first, closer, make_outcome()]) is None
 
 
-def test_worse_result_includes_the_nodes_of_the_first_run_and_the_remaining_risk():
+def test_worse_result_does_not_hide_the_first_run_or_the_remaining_risk():
     runs = [make_outcome(watchdog_margin_s=1, fenced=(name,)) for name in ("pve3", "pve1")]
     worse_result, remark = describe_verdict(runs)
-    assert "pve1 and pve3" in worse_result
+    assert worse_result.startswith("pve1 can also")
     assert "more nodes" in remark
 
 

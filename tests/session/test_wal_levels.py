@@ -51,6 +51,7 @@ def test_repeats_of_a_temporary_fault_meet_a_checkpoint_and_later_runs_spread_th
         ([STALL, "disk_load node=3", "disk_load node=1 at=30s"], [(3, 38), (1, 48)]),
         ([STALL, f"{STALL} at=5min"], [(3, 38), (3, 318)]),
         ([STALL, "fill_wal node=3 percent=10 at=1min", f"{STALL} at=5min"], [(3, 38)]),
+        ([STALL, "fill_wal node=3 percent=10", f"{STALL} at=5min"], [(3, 318)]),
         ([STALL, "fill_wal node=3 at=5s", "disk_load node=2"], [(2, 38)]),
         ([f"{STALL} keep_wal=true"], []),
     ],

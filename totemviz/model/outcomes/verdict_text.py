@@ -23,7 +23,7 @@ def describe_verdict(outcomes: Sequence[Outcome], label: Callable[[str], str] = 
         second = outcomes[index]
         has_open_risk = fences_another_node(outcomes[0], second) and is_close_call(second)
         remark = (
-            "The repeats stopped at the first further fencing, so more nodes might be at risk." if has_open_risk else ""
+            "The repeats stopped when another node was fenced, so more nodes might be at risk." if has_open_risk else ""
         )
         return VerdictText(_describe_worse_result(outcomes[0], second, label), remark)
     return VerdictText(remark=_describe_repeats(judge_runs(outcomes)))
@@ -62,9 +62,9 @@ def _describe_worse_result(first: Outcome, second: Outcome, label: Callable[[str
         clauses.append(describe_broken_guarantees(broken, verb="can be"))
     if "split_brain" in second.states_s and "split_brain" not in first.states_s:
         clauses.append("several partitions can have quorum at the same time")
-    fenced = [name for name in first.letters if name in first.fenced or name in second.fenced]
+    spares_a_node = not set(first.fenced).issubset(second.fenced)
     harms = (
-        (fenced, first.fenced, "can be fenced"),
+        (second.fenced, first.fenced, "can also be fenced" if spares_a_node else "can be fenced"),
         (second.pending_resets_s, first.pending_resets_s, "can end with a watchdog counting down"),
         (second.inquorate, first.inquorate, "can end without quorum"),
         (second.without_quorum_s, first.without_quorum_s, "can lose quorum"),
@@ -85,4 +85,4 @@ def describe_observation(observed_s: float | None) -> str:
         return ""
     unit_ns = MINUTE if observed_s * SECOND >= 2 * MINUTE else SECOND
     observed = format_round_duration(int(observed_s * SECOND) // unit_ns * unit_ns or round(observed_s * SECOND))
-    return f"A fault continues after {observed} of observation, so more might fail later."
+    return f"The run ended {observed} into a fault that continues, so more might fail later."

@@ -48,9 +48,15 @@ class DiskFault(Intervention, frozen=True, kw_only=True):
         return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
 
     def adapt_to(self, actions: Sequence[Intervention]) -> Self:
-        """Return a copy that keeps the log if a `fill_wal` sets its level before the fault, or at the same time."""
-        fills = (action for action in actions if isinstance(action, FillWal))
-        is_level_given = any(fill.node == self.node and fill.at <= self.at for fill in fills)
+        """Return a copy that keeps the log if a `fill_wal` has set its level since the node's previous disk fault."""
+        own_actions = [
+            action for action in actions if isinstance(action, DiskFault | FillWal) and action.node == self.node
+        ]
+        earlier_faults = (action for action in own_actions if action.affects_fsync and action.at < self.at)
+        previous_ns = max((fault.at for fault in earlier_faults), default=-1)
+        is_level_given = any(
+            isinstance(action, FillWal) and previous_ns < action.at <= self.at for action in own_actions
+        )
         return replace(self, keep_wal=True) if is_level_given else self
 
     def name_assumption(self, world: SimulationApi) -> str:
@@ -169,7 +175,7 @@ class FillWal(Intervention, frozen=True, kw_only=True, tag="fill_wal"):
     No data changes. When the log is full, the next change makes pmxcfs run a checkpoint, which calls fsync. A log
     that is already fuller is left unchanged, unless `exact` is true.
 
-    This gives the level for the node's disk faults from then on. Otherwise, the log is nearly full when a fault that
+    This gives the level for the node's next disk fault. Otherwise, the log is nearly full when a fault that
     delays fsync begins, except for a stuck ext4 disk in the measured model. With `keep_wal`, a fault leaves the log as
     it is.
     """
