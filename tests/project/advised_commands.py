@@ -31,6 +31,7 @@ READ_ONLY_COMMANDS = (
     "journalctl --list-boots",
     "journalctl -b BOOT -f -k -n COUNT -t TAG -u UNIT --file FILE --no-pager --since TIME --until TIME -o FORMAT",
     "ls DIRECTORY",
+    "ls -d /etc/pve /dev/fuse",
     "lsblk -o COLUMNS",
     "lvs",
     "multipath -ll",

@@ -9,6 +9,7 @@ import pytest
 
 from tests.untrusted_input.pty_process import ESCAPE, PtyProcess
 from totemviz.session.simulation import Simulation
+from totemviz.sim.host.initial_database import CLUSTER_ID
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import SECOND
@@ -24,7 +25,7 @@ PAGE_TEXTS = {
     "4": "event ",
     "\x10show the packet\r": "target_nodeid",
     "\x10source code\r": "no source code for",
-    "\x10show the files\r": "to_syslog: yes",
+    "\x10show the files\r": CLUSTER_ID.decode().strip(),  # No path is intact, so the first file opens.
     "\x10node's details\r": "send queue",
     "\x10show the log\r": "Unknown source",
     "2": "owned",
