@@ -76,6 +76,14 @@ def test_repeats_that_end_during_a_countdown_do_not_reassure():
     assert "worse" not in describe_verdict(runs).remark
 
 
+def test_only_another_broken_guarantee_makes_a_repeat_worse():
+    both = make_outcome(watchdog_margin_s=10, guarantees={"nothing_lost": "broken", "one_owner": "broken"})
+    one = make_outcome(watchdog_margin_s=10, guarantees={"one_owner": "broken"})
+    assert find_second_run([both, one]) is None
+    assert find_second_run([one, both]) == 1
+    assert "nothing lost" in describe_verdict([one, both]).worse_result
+
+
 def test_second_run_can_be_worse_without_a_fencing():
     runs = [make_outcome(watchdog_margin_s=10), make_outcome(without_quorum_s={"pve2": 3}), make_outcome()]
     assert find_second_run(runs) == 1
@@ -122,7 +130,7 @@ def test_example_of_a_group_reproduces_its_level():
     fenced, survived = result.groups
     assert (fenced.added_faults, survived.outcomes[0].fenced) == ((), ())
     assert "probabilities" in str(result)
-    assert "other levels" in str(result)
+    assert "The first run assumes a nearly full" in str(result)
     run = totemviz.simulate(faults=[fault, *survived.added_faults], filesystem="zfs", shift=survived.shift)
     run.run_until(f"{round(survived.outcomes[0].duration_s * 1000)}ms")
     assert measure_first_run(run) == survived.outcomes[0]
@@ -159,6 +167,22 @@ def test_clear_result_needs_no_repeat(fault, fenced):
 def test_long_hang_is_a_close_call_even_without_a_watchdog():
     run = totemviz.simulate(ha=False, faults=["stall_disk node=3 duration=40s at=5s"]).advance("35s")
     assert measure_first_run(run).verdict.is_close_call
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("faults", "cluster", "victim"),
+    [
+        (["disk_load node=1 duration=2min at=33s"], {"disks": "usb-stick"}, "pve1"),
+        (["stall_disk node=4 duration=90s at=1min"], {"nodes": 4, "filesystem": {4: "zfs"}}, "pve4"),
+        *(([f"disk_load node=3 at={at}"], {"disks": {3: "usb-stick"}}, "pve3") for at in ("4.6s", "8s", "13s")),
+        (["disk_load node=3"], {"disks": "250 and 12 MB/s"}, "pve3"),
+        (["stall_disk node=3 duration=55s"], {}, "pve3"),
+        (["stall_disk node=2 duration=100s at=6min"], {"filesystem": "zfs"}, "pve2"),
+    ],
+)
+def test_disk_fault_can_fence_its_node(faults, cluster, victim):
+    assert totemviz.simulate(faults=faults, **cluster).finish().verdict.fenced == (victim,)
 
 
 @pytest.mark.nightly

@@ -29,7 +29,7 @@ def test_option_and_dialog_accept_the_speed_that_dd_prints(text, speed):
 @pytest.mark.parametrize(
     ("rate", "speed", "cause"),
     [
-        ("1,850", "300", "fsync rate"),
+        ("1,850", "300", "comma"),
         ("0", "300", "fsync rate"),
         ("250", "1,200 MB/s", "write speed"),
         ("250", "0 MB/s", "write speed"),

@@ -49,7 +49,7 @@ class Chain:
     """The dominoes and the repeated runs for one position and one host model.
 
     Attributes:
-        planned_count: The number of runs that the chain gets even if its first run is no close call.
+        planned_count: The number of runs that the chain gets even if its first run isn't a close call.
         cache: Where finished runs are looked up and stored, or None.
         runs: The finished runs, by repetition.
         progress: The progress of the next run, from 0 to 1.

@@ -10,11 +10,13 @@ from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.plot_series import Timeouts
 from totemviz.model.analysis.time_series import LongestWaitSeries
 from totemviz.model.narration.clauses import Phraser
+from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.close_calls import is_close_call
 from totemviz.model.outcomes.outcome import Outcome, depends_on_luck
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.spans.periods import is_serious, list_periods
 from totemviz.model.spans.spans import Span
+from totemviz.session.omissions import list_caveats
 from totemviz.session.runs.outcome import measure_outcome
 from totemviz.session.settling import AFTERMATH_NS, are_faults_over
 from totemviz.session.simulation import Simulation
@@ -53,6 +55,7 @@ class DialRun(NamedTuple):
         dominoes: One domino for each of the dial's states, and one more if something even worse occurred.
         outcome: The outcome, as `totemviz run --headless` reports it for a run of the same length.
         sentences: The opening sentences of the outcome, in which nodes have the same labels as in the views.
+        caveats: The caveats of the outcome, with the same labels.
         start_ns: The time of the first fault.
         end_ns: The time at which the run ended.
     """
@@ -60,6 +63,7 @@ class DialRun(NamedTuple):
     dominoes: tuple[Domino, ...]
     outcome: Outcome
     sentences: list[str]
+    caveats: Caveats
     token_waits: LongestWaitSeries
     timeouts: Timeouts
     start_ns: int
@@ -107,10 +111,12 @@ def measure_run(states: Sequence[State], session: Simulation) -> DialRun:
         states = [*states, worst.state]
     cluster = session.cursor.state
     end_ns = session.world.now_ns
+    phraser = Phraser.with_labels(cluster, end_ns)
     return DialRun(
         dominoes=tuple(_measure_domino(state, periods, session, outcome) for state in states),
         outcome=outcome,
-        sentences=summarize(cluster.spans, periods, Phraser.with_labels(cluster, end_ns)),
+        sentences=summarize(cluster.spans, periods, phraser),
+        caveats=list_caveats(cluster, phraser),
         token_waits=session.history.series.token_waits,
         timeouts=session.history.series.get_timeouts(end_ns),
         start_ns=int(find_first_fault(session.scenario).at),

@@ -1,6 +1,5 @@
 """The text for a dial's results, which the screen, the web page, and the command line share."""
 
-import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 
@@ -15,10 +14,9 @@ from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration, join_clauses
 from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import format_sentence
-from totemviz.model.outcomes.caveats import Caveats, describe_shared_caveats
+from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.close_calls import is_close_call
 from totemviz.model.outcomes.endings import classify_ending, describe_ending, format_share
-from totemviz.model.outcomes.outcome import get_caveats
 from totemviz.model.outcomes.verdict_text import describe_observation
 from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
@@ -192,10 +190,9 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
         yield from Caveats(unsupported=worst.outcome.unsupported).describe()
 
 
-def list_caveat_lines(chain: Chain) -> list[str]:
-    """Return what a chain's runs assume and don't model. Its warnings say what is unsupported."""
-    caveats = [get_caveats(outcome)._replace(unsupported=()) for outcome in chain.outcomes]
-    return list(describe_shared_caveats(caveats)) if caveats else []
+def list_caveat_lines(chain: Chain, subject: str = "This") -> list[str]:
+    """Return what a chain's first run assumes and doesn't model. The chain's warnings say what is unsupported."""
+    return list(chain.runs[0].caveats._replace(unsupported=()).describe(subject)) if chain.runs else []
 
 
 def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
@@ -212,15 +209,6 @@ def describe_progress(chain: Chain) -> str:
     return f"The result isn't final yet ({len(chain.runs)} of {chain.run_count} runs simulated)."
 
 
-def _describe_first_caveats(chain: Chain) -> list[str]:
-    """Return the caveats of a chain's first run for the screen, which shows the nodes by their letters."""
-    if not chain.runs:
-        return []
-    outcome = chain.outcomes[0]
-    lines = get_caveats(outcome)._replace(unsupported=()).describe()
-    return [re.sub(r"[\w-]+", lambda word: outcome.letters.get(word[0], word[0]), line) for line in lines]
-
-
 def choose_note(experiment: DialExperiment) -> str:
     """Return the remarks about the selected position, starting with the most important one."""
     chain = experiment.chain
@@ -234,5 +222,5 @@ def choose_note(experiment: DialExperiment) -> str:
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")
     remarks = " ".join(filter(None, sentences))
-    caveats = _describe_first_caveats(chain)
+    caveats = list_caveat_lines(chain)
     return " ".join(filter(None, [remarks, *caveats] if remarks else [*caveats, experiment.dial.file.note]))

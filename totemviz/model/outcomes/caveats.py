@@ -1,6 +1,6 @@
 """What limits the answer of a simulation: what isn't supported, what was assumed, and what isn't modeled."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from totemviz.formatting import join_with_and
@@ -13,19 +13,11 @@ class Caveats(NamedTuple):
     assumptions: tuple[str, ...] = ()
     not_modeled: tuple[str, ...] = ()
 
-    def describe(self) -> Iterator[str]:
-        """Yield a line for each kind of caveat that applies."""
+    def describe(self, subject: str = "This") -> Iterator[str]:
+        """Yield a line for each kind of caveat that applies. `subject` names the run that makes the assumptions."""
         if self.unsupported:
             yield f"Unsupported by Proxmox VE: {join_with_and(self.unsupported)}."
         if self.assumptions:
-            yield f"This assumes {join_with_and(self.assumptions)}."
+            yield f"{subject} assumes {join_with_and(self.assumptions)}."
         if self.not_modeled:
             yield f"Not modeled: {join_with_and(self.not_modeled)}. A real cluster might behave differently."
-
-
-def describe_shared_caveats(runs: Sequence[Caveats]) -> Iterator[str]:
-    """Yield the lines for the repetitions of a run. The later ones replace an assumed level of the write-ahead log."""
-    first = max(runs, key=lambda run: len(run.assumptions))
-    yield from first.describe()
-    if any(run.assumptions != first.assumptions for run in runs):
-        yield "The later runs try other levels of the write-ahead log."

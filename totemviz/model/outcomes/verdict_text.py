@@ -76,7 +76,7 @@ def _describe_worse_result(first: Outcome, second: Outcome, label: Callable[[str
             subject = f"all {len(names)} nodes" if is_everyone else name_nodes(list(map(label, names)))
             clauses.append(f"{subject} {predicate}")
             break
-    return format_sentence(join_clauses(clauses or ["other guarantees can be broken"]), list(map(label, first.letters)))
+    return format_sentence(join_clauses(clauses), list(map(label, first.letters)))
 
 
 def describe_observation(observed_s: float | None) -> str:

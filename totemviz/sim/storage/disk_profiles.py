@@ -156,6 +156,8 @@ def parse_pveperf(text: str, write_speed: str) -> DiskProfile:
 
 
 def _parse_rate(text: str) -> int:
+    if "," in text:
+        raise ValueError("the fsync rate can't contain a comma. Write it like 1850 or 33.18")
     if not _RATE.fullmatch(text) or not 1 <= float(text) <= MAX_FSYNCS_PER_SECOND:
         raise ValueError(f"the fsync rate is invalid. Use a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 33.18")
     return round(float(text))
