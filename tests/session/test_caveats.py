@@ -20,7 +20,7 @@ def measure(fault, duration="10ms", **options):
         ("fail_switch duration=5s", {"links": 2}, ["separate switch"]),
         ("fail_switch duration=5s all_switches=true", {"links": 2}, []),
         ("fail_switch duration=5s", {}, []),
-        ("disk_load node=3", {"disks": "250"}, ["write-ahead log on pve3", "110 MB/s on pve3"]),
+        ("disk_load node=3", {"disks": "250"}, ["nearly full write-ahead log on pve3", "110 MB/s on pve3"]),
         ("disk_load node=3 keep_wal=true", {"disks": "250 and 110 MB/s"}, ["starts nearly empty"]),
         ("stall_disk node=3 duration=1s keep_wal=true", {"host_model": "article"}, []),
     ],

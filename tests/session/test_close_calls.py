@@ -14,6 +14,7 @@ from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import SimulationLimitError
 from totemviz.model.outcomes.close_calls import find_second_run, judge_run, judge_runs, needs_repeat
+from totemviz.model.outcomes.endings import classify_ending
 from totemviz.model.outcomes.verdict_text import describe_verdict
 from totemviz.model.state.queries.settling import SETTLING_CHECK_NS
 from totemviz.session.runs import close_calls
@@ -79,9 +80,25 @@ def test_repeats_that_end_during_a_countdown_do_not_reassure():
 def test_only_another_broken_guarantee_makes_a_repeat_worse():
     both = make_outcome(watchdog_margin_s=10, guarantees={"nothing_lost": "broken", "one_owner": "broken"})
     one = make_outcome(watchdog_margin_s=10, guarantees={"one_owner": "broken"})
+    assert classify_ending(both) > classify_ending(one)
     assert find_second_run([both, one]) is None
     assert find_second_run([one, both]) == 1
     assert "nothing lost" in describe_verdict([one, both]).worse_result
+
+
+def test_fencing_is_named_even_if_another_repeat_was_worse():
+    broken = make_outcome(guarantees={"one_owner": "broken"})
+    worse_result, remark = describe_verdict(
+        [make_outcome(watchdog_margin_s=10), broken, make_outcome(fenced=("pve1",))]
+    )
+    assert "one owner" in worse_result
+    assert "pve1 was fenced" in remark
+
+
+@pytest.mark.parametrize(("margin_s", "is_warned"), [(5, True), (20, False)])
+def test_near_miss_does_not_reassure(margin_s, is_warned):
+    remark = describe_verdict([make_outcome(watchdog_margin_s=margin_s)] * 8).remark
+    assert ("might be fenced" in remark) is is_warned
 
 
 def test_second_run_can_be_worse_without_a_fencing():
@@ -130,7 +147,8 @@ def test_example_of_a_group_reproduces_its_level():
     fenced, survived = result.groups
     assert (fenced.added_faults, survived.outcomes[0].fenced) == ((), ())
     assert "probabilities" in str(result)
-    assert "The first run assumes a nearly full" in str(result)
+    assert "nearly full" in str(result)
+    assert "other levels" in result.summary
     run = totemviz.simulate(faults=[fault, *survived.added_faults], filesystem="zfs", shift=survived.shift)
     run.run_until(f"{round(survived.outcomes[0].duration_s * 1000)}ms")
     assert measure_first_run(run) == survived.outcomes[0]
@@ -200,7 +218,7 @@ def test_endless_packet_loss_is_observed_for_15_minutes_unless_it_fences(percent
     assert bool(outcome.fenced) is is_fenced
     assert (outcome.verdict.observed_s >= 900) is not is_fenced
     opening = " ".join(outcome.summary.split(". ")[:2])
-    assert "continues" in opening
+    assert "still active" in opening
     assert f"{outcome.verdict.observed_s // 60:.0f} min" in opening
 
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS, apply_quirks
 from tests.paths import ROOT
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
+from tests.sim.first_runs import measure_first_run
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import HostLinkChanged
@@ -72,7 +73,7 @@ def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
         scenario, idle_writes=False, quirks=COROSYNC_3_1_QUIRKS, pmxcfs_quirks=PMXCFS_9_1_6
     )  # The real nodes had no LRM.
     simulation = create_simulation(scenario, apply_quirks(conf, COROSYNC_3_1_QUIRKS))
-    Run(simulation).advance("230s").outcome()
+    measure_first_run(Run(simulation).advance("230s"))
 
     links_down = 0
     no_quorum_s = 0.0

@@ -140,3 +140,12 @@ def test_pmxcfs_starts_before_corosync_and_connects_after_six_seconds() -> None:
 def test_ping_timers_follow_the_configuration(settings: str, expected: PingTimers) -> None:
     text = generate_proxmox_conf(3).replace("linknumber: 0", f"linknumber: 0\n{settings}")
     assert compute_ping_timers(parse(text, "corosync.conf"), 0) == expected
+
+
+@pytest.mark.slow
+def test_paused_node_also_keeps_quorum_with_the_early_link_up() -> None:
+    world = run_cluster(18, do.PauseProcess(at=seconds(3), node=3, duration=seconds(12)))
+    assert all(body.quorate for _, body in find_events(world.timeline, QuorumChanged, 3, after_s=3))
+    ((event, body),) = find_events(world.timeline, MembershipInstalled, 3, after_s=3)
+    assert body.members == (1, 2, 3)
+    assert event.time_ns / 1e9 - 15 < 1

@@ -79,6 +79,7 @@ async def test_backup_on_a_usb_stick_blocks_pmxcfs_in_the_run_on_the_screen():
         await user.submit("backup c")
         await user.press("enter")
         assert "nearly full write-ahead log" in user.simulator.narration.text
+        assert user.workspace.state.nodes[3].wal_pages == 999, "the picture shows what the headline says"
         for _ in range(4):
             await user.press("right")
             if select_spans(user.workspace.state.spans.list_current(), State.PMXCFS_BLOCKED):

@@ -49,7 +49,7 @@ _LOG_LINE = re.compile(
 _DATED_LOG_LINE = re.compile(rf"\d\d:\d\d:\d\d[^[\n]{{,100}}(?:{_PROGRAM_NAME})")
 _FIRST_LINES_LENGTH = 120
 _COMPLETE_LOG_LINE = re.compile(rf'{_DATED_LOG_LINE.pattern}|{_MESSAGE_FIELD}|"message"')
-_PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*([0-9]{1,9}(?:\.[0-9]{1,9})?)")
+_PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*([0-9]{1,9}(?:\.[0-9]{1,9})?)(?!\S)")
 
 
 class FileType(Enum):

@@ -123,8 +123,8 @@ def test_loss_of_quorum_is_a_failure_only_without_ha() -> None:
 @pytest.mark.parametrize("name", ["fsync-stall", "system-disk"])
 def test_every_position_of_a_disk_fault_meets_a_nearly_full_log(name: str) -> None:
     for chain in DialExperiment(find_dial(name), cache=RunCache()).list_all_chains():
-        assert "write-ahead log" in chain.outcomes[0].assumptions[0]
-        assert "write-ahead log" in " ".join(list_caveat_lines(chain))
+        assert "nearly full write-ahead log" in chain.outcomes[0].assumptions[0]
+        assert "nearly full write-ahead log" in " ".join(list_caveat_lines(chain))
 
 
 def test_disk_race_finds_that_a_usb_stick_can_get_its_node_fenced() -> None:

@@ -190,9 +190,9 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
         yield from Caveats(unsupported=worst.outcome.unsupported).describe()
 
 
-def list_caveat_lines(chain: Chain, subject: str = "This") -> list[str]:
+def list_caveat_lines(chain: Chain) -> list[str]:
     """Return what a chain's first run assumes and doesn't model. The chain's warnings say what is unsupported."""
-    return list(chain.runs[0].caveats._replace(unsupported=()).describe(subject)) if chain.runs else []
+    return list(chain.runs[0].caveats._replace(unsupported=()).describe()) if chain.runs else []
 
 
 def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:

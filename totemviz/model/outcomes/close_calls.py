@@ -94,9 +94,8 @@ def select_judged_runs(outcomes: Sequence[Outcome]) -> Sequence[Outcome]:
 def is_worse(first: Outcome, repeat: Outcome) -> bool:
     """Return whether a repeat has fenced another node, broken another guarantee, or otherwise ended worse."""
     old, new = classify_ending(first), classify_ending(repeat)
-    if fences_another_node(first, repeat) or not set(new.broken_guarantees).issubset(old.broken_guarantees):
-        return True
-    return new.broken_guarantees == old.broken_guarantees and new > old
+    breaks_another_guarantee = not set(new.broken_guarantees).issubset(old.broken_guarantees)
+    return fences_another_node(first, repeat) or breaks_another_guarantee or new > old
 
 
 def find_second_run(outcomes: Sequence[Outcome]) -> int | None:

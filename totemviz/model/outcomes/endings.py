@@ -12,6 +12,7 @@ class Ending(NamedTuple):
     """How a run ended. The fields are in order of severity, so a worse ending compares as greater.
 
     Attributes:
+        broken_count: The number of guarantees that were broken.
         fenced: The number of nodes that were fenced.
         counting_down: The number of nodes whose watchdog is still counting down.
         inquorate: The number of nodes that end without quorum.
@@ -19,6 +20,7 @@ class Ending(NamedTuple):
         removed: The number of nodes that were out of the membership at any point.
     """
 
+    broken_count: int
     broken_guarantees: tuple[str, ...]
     is_split_brain: bool
     fenced: int = 0
@@ -33,10 +35,11 @@ def classify_ending(outcome: Outcome) -> Ending:
     broken = list_broken_guarantees(outcome)
     is_split_brain = "split_brain" in outcome.states_s
     if outcome.fenced:
-        return Ending(broken, is_split_brain, fenced=len(outcome.fenced))
+        return Ending(len(broken), broken, is_split_brain, fenced=len(outcome.fenced))
     # Partitions can merge in any order, so after a loss of quorum, the number of removals is arbitrary.
     removed = 0 if outcome.without_quorum_s else len(outcome.removed)
     return Ending(
+        len(broken),
         broken,
         is_split_brain,
         counting_down=len(outcome.pending_resets_s),

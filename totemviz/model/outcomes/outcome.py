@@ -100,7 +100,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         token_timeout_s: The token timeout at the end. If it differs between the nodes, this is the shortest one.
         token_timeouts_s: The token timeout of each node at the end.
         assumptions: What the simulator assumed because it wasn't given, such as the level of the write-ahead log.
-        unsupported: What Proxmox VE doesn't support in this cluster, such as a high latency.
+        unsupported: What Proxmox VE doesn't support in this cluster, such as high latency.
         verdict: What can happen, over this run and its repeats. Use this field to answer a what-if question.
         second_run: A close call is repeated with other timing and other levels of the write-ahead log. This is the
             outcome of the worst repeat if it is worse than this run, and otherwise None.

@@ -49,7 +49,7 @@ class VerdictText(NamedTuple):
     def surround(self, observation: str, sentences: Sequence[str]) -> list[str]:
         """Return the whole answer, given the result of `describe_observation` and the sentences about the first run."""
         if self.worse_result:
-            source = "That result comes from a second run with other timing, and the rest describes the first run."
+            source = "That happened in a second run with different timing. The following describes the first run."
             parts = [self.worse_result, observation, source, *sentences, self.remark]
         else:
             parts = [*sentences[:1], observation, *sentences[1:], self.remark]

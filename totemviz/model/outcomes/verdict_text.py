@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from totemviz.formatting import format_count, format_round_duration, join_clauses
+from totemviz.formatting import format_count, format_round_duration, join_clauses, pluralize
 from totemviz.model.narration.formatting import format_sentence, name_nodes
 from totemviz.model.outcomes.close_calls import (
     CLOSE_CALL_S,
@@ -19,14 +19,18 @@ from totemviz.units import MINUTE, SECOND
 
 def describe_verdict(outcomes: Sequence[Outcome], label: Callable[[str], str] = str) -> VerdictText:
     """Describe the repeats of a run, given as for `judge_runs`. `label` converts a host name to display text."""
-    if (index := find_second_run(outcomes)) is not None:
-        second = outcomes[index]
-        has_open_risk = fences_another_node(outcomes[0], second) and is_close_call(second)
-        remark = (
-            "The repeats stopped when another node was fenced, so more nodes might be at risk." if has_open_risk else ""
-        )
-        return VerdictText(_describe_worse_result(outcomes[0], second, label), remark)
-    return VerdictText(remark=_describe_repeats(judge_runs(outcomes)))
+    verdict = judge_runs(outcomes)
+    index = find_second_run(outcomes)
+    if index is None:
+        return VerdictText(remark=_describe_repeats(verdict))
+    first, second = outcomes[0], outcomes[index]
+    remark = ""
+    # A broken guarantee outranks a fencing, so the second run might not be the one that ended the repeats.
+    if unnamed := [label(name) for name in verdict.fenced if name not in (*first.fenced, *second.fenced)]:
+        remark = f"In another repeat, {name_nodes(unnamed)} {pluralize(unnamed, 'was', 'were')} fenced."
+    elif fences_another_node(first, second) and is_close_call(second):
+        remark = "The repeats stopped when another node was fenced, so more nodes might be at risk."
+    return VerdictText(_describe_worse_result(first, second, label), remark)
 
 
 def describe_for_export(outcome: Outcome) -> str:
@@ -85,4 +89,4 @@ def describe_observation(observed_s: float | None) -> str:
         return ""
     unit_ns = MINUTE if observed_s * SECOND >= 2 * MINUTE else SECOND
     observed = format_round_duration(int(observed_s * SECOND) // unit_ns * unit_ns or round(observed_s * SECOND))
-    return f"The run ended {observed} into a fault that continues, so more might fail later."
+    return f"A fault was still active after {observed} of observation, so more failures might follow."

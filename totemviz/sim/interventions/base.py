@@ -135,7 +135,7 @@ class Intervention(
         return msgspec.structs.replace(self, after_event=_NO_POSITION, after_step=_NO_POSITION)
 
     def adapt_to(self, actions: Sequence[Intervention]) -> Self:
-        """Return the intervention as it applies among all `actions` of a run. Most don't depend on the others."""
+        """Return this intervention, adjusted for the run's other `actions`. By default, it is unchanged."""
         return self
 
     @property

@@ -48,7 +48,7 @@ class DiskFault(Intervention, frozen=True, kw_only=True):
         return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
 
     def adapt_to(self, actions: Sequence[Intervention]) -> Self:
-        """Return a copy that keeps the log if a `fill_wal` has set its level since the node's previous disk fault."""
+        """Return a copy with `keep_wal` set if a `fill_wal` gave the level since the node's previous disk fault."""
         own_actions = [
             action for action in actions if isinstance(action, DiskFault | FillWal) and action.node == self.node
         ]

@@ -86,6 +86,12 @@ def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None
         node.wal_pages = body.wal_pages
 
 
+def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Show the log that a disk fault assumes at the fault's own step. pmxcfs writes those pages a moment later."""
+    if body.assumption == "full_wal":
+        state.get_or_add_node(event).wal_pages = pmxcfs.CHECKPOINT_PAGES - 1
+
+
 def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:
     """Record that an fsync has begun. If pmxcfs called it, its writes reach `WriteStage.SYNCING`."""
     state.get_or_add_node(event).fsync_since_ns = event.time_ns
