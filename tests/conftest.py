@@ -105,7 +105,7 @@ def isolate_shared_fixtures(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TOTEMVIZ_CACHE_DIR", str(tmp_path_factory.getbasetemp() / "cache"))
         patch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path_factory.getbasetemp() / "state"))
-        patch.setattr("totemviz.activities.dials.background.MAX_PROCESSES", 0)
+        patch.setattr("totemviz.session.runs.background.MAX_PROCESSES", 0)
         yield
 
 

@@ -6,6 +6,7 @@ private, and can change in any version.
 
 TYPE_CHECKING = False  # Importing `typing` would slow down the start of the program.
 if TYPE_CHECKING:
+    from totemviz.api.checkups import CheckupResult, RemedyResult, SituationResult, checkup
     from totemviz.api.picture import Picture
     from totemviz.api.recording import Event, Recording, load
     from totemviz.api.repeated_runs import OutcomeGroup, Outcomes, repeat
@@ -27,6 +28,10 @@ __all__ = [  # noqa: RUF022 - the reference page uses this order
     "repeat",
     "Outcomes",
     "OutcomeGroup",
+    "checkup",
+    "CheckupResult",
+    "SituationResult",
+    "RemedyResult",
     "load",
     "Recording",
     "Event",
@@ -34,13 +39,22 @@ __all__ = [  # noqa: RUF022 - the reference page uses this order
     "UserError",
 ]
 
+_API_MODULES = (
+    "api.run",
+    "model.outcomes.outcome",
+    "api.recording",
+    "api.picture",
+    "api.repeated_runs",
+    "api.checkups",
+)
+
 
 def __getattr__(name: str) -> object:
     """Import a part of the API on first use, so that `import totemviz` takes no time."""
     if name in __all__:
         from importlib import import_module  # noqa: PLC0415
 
-        for module_name in ("api.run", "model.outcomes.outcome", "api.recording", "api.picture", "api.repeated_runs"):
+        for module_name in _API_MODULES:
             module = import_module(f"totemviz.{module_name}")
             if hasattr(module, name):
                 return getattr(module, name)

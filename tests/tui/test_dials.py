@@ -34,8 +34,8 @@ def _compute_only_the_selected_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the work of a test independent of how long it takes."""
     monkeypatch.setattr(
         DialExperiment,
-        "find_next_chain",
-        lambda self: None if self.chain.is_complete or (self.chain.runs and not self.is_disk_table) else self.chain,
+        "list_waiting_chains",
+        lambda self: [] if self.chain.is_complete or (self.chain.runs and not self.is_disk_table) else [self.chain],
     )
 
 
@@ -70,7 +70,7 @@ async def test_seven_keys_show_the_whole_chain_without_color(monkeypatch: pytest
 @pytest.mark.slow
 def test_picture_can_be_drawn_at_any_size() -> None:
     experiments = [DialExperiment(find_dial(name)) for name in ("fsync-stall", "system-disk")]
-    while chain := experiments[0].find_next_chain():
+    while chain := next(iter(experiments[0].list_waiting_chains()), None):
         chain.advance()
     for experiment, width, height in product(experiments, (1, 6, 20, 45, 80, 200), (1, 8, 17, 23, 60)):
         picture = draw_dial(experiment, width, height, note="A note.")
@@ -107,7 +107,7 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
 @pytest.mark.slow
 def test_time_left_stays_in_its_column_on_a_phone() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), run_count=1, cache=RunCache())
-    while chain := experiment.find_next_chain():
+    while chain := next(iter(experiment.list_waiting_chains()), None):
         chain.advance()
     picture = draw_dial(experiment, 40, 30)
     column = picture.chains[0]

@@ -192,8 +192,8 @@ async def test_content_survives_tiny_terminals_and_unwritable_directories(
     monkeypatch.setattr("totemviz.tui.exercises.screen.check_in_child", check_quickly_in_child)
     monkeypatch.setattr(
         DialExperiment,
-        "find_next_chain",
-        lambda self: None if self.chain.runs or self.chain.is_complete else self.chain,
+        "list_waiting_chains",
+        lambda self: [] if self.chain.runs or self.chain.is_complete else [self.chain],
     )
     for name in "TOTEMVIZ_STATE_DIR", "TOTEMVIZ_CACHE_DIR", "TOTEMVIZ_CONFIG":
         monkeypatch.setenv(name, str(tmp_path / TOO_LONG_NAME / name))

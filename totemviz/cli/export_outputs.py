@@ -32,8 +32,8 @@ def print_dissector() -> None:
 
 def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: SvgOptions) -> int:
     """Run a simulation, and export it even if it ends early. Return the exit code of `run_simulation`."""
+    from totemviz.api.commands import format_second_run_command
     from totemviz.api.scenario_builder import build_scenario
-    from totemviz.cli.run_commands import format_second_run_command
     from totemviz.model.debugger.event_search import select_event_range
     from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
     from totemviz.session.runs.comparison_runs import compare_with_other_model

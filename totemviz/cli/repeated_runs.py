@@ -6,6 +6,7 @@ from functools import partial
 
 from msgspec import to_builtins
 
+from totemviz.api.commands import format_command
 from totemviz.api.repeated_runs import (
     OutcomeGroup,
     create_question,
@@ -18,7 +19,6 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
 from totemviz.cli.headless import create_with_warning, repeat_close_call
 from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
-from totemviz.cli.run_commands import format_command
 from totemviz.errors import SimulationLimitError
 
 

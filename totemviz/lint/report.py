@@ -45,7 +45,7 @@ _FRAGMENT_NOTE = (
     "the nodes. To check them, run `totemviz lint FILE` on the whole file."
 )
 _VERSION_REJECTION = "Current versions of corosync don't start with this file, although older versions might."
-_SIMULATION_HINT = "To simulate failures in this cluster, run `totemviz run --conf FILE`."
+_SIMULATION_HINT = "To find out which everyday faults this cluster survives, run `totemviz checkup --conf FILE`."
 
 
 class LintReport(Report, frozen=True, kw_only=True):

@@ -24,6 +24,8 @@ MANUAL_SECTIONS = {
     "not_quorate": ManualSection(
         "Write Configuration When Not Quorate", "pvecm", "_write_configuration_when_not_quorate"
     ),
+    "link": ManualSection("Corosync Redundancy", "pvecm", "pvecm_redundancy"),
+    "qdevice": ManualSection("Corosync External Vote Support", "pvecm", "_corosync_external_vote_support"),
     "disarm": ManualSection("Disarming HA for Cluster Maintenance", "ha-manager", "ha_manager_disarm"),
 }
 

@@ -9,5 +9,6 @@ other interventions or settings. `capture_preview` provides a session that grows
 and `settling` decides when a run can end. Long operations are cancellable `world_jobs` that report their progress.
 
 The subpackages build on these modules. `runs` simulates further runs, `storage` opens and saves sessions, `talks` makes
-and shows chapters, and `export` turns a timeline into text.
+and shows chapters, and `export` turns a timeline into text. `checkup` tries everyday situations on a cluster, which
+`cluster_facts` describes.
 """

@@ -82,6 +82,12 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     return _copy_with_tree(conf, msgspec.structs.replace(conf.tree, sections=(extended, *others)))
 
 
+def copy_with_node_name(conf: CorosyncConf, nodeid: int, name: str) -> CorosyncConf:
+    """Return `conf` with another name for a node. Raises `ConfError` if the result is invalid."""
+    index = conf.nodes.index(conf.node(nodeid))
+    return _copy_with_tree(conf, conf.tree.with_value(f"nodelist.node.{index}.name", name))
+
+
 def _make_address(conf: CorosyncConf, link: int, host_number: int) -> str:
     is_ipv6 = any(":" in address for node in conf.nodes for address in node.addresses)
     return f"fd77:{link}::{host_number:x}" if is_ipv6 else f"10.77.{link}.{host_number}"

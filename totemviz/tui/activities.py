@@ -1,4 +1,4 @@
-"""The controller that opens the teaching activities: lessons, levels, dials, the stall screen, and the exercises.
+"""The controller that opens the teaching activities: lessons, levels, dials, checkups, stalls, and exercises.
 
 Each activity is imported when it is opened, because the first frame needs none of them.
 """
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from totemviz.activities.puzzles.level import Level
     from totemviz.activities.puzzles.moves import Move
     from totemviz.tui.base_app import BaseApp
+    from totemviz.tui.checkup.controller import CheckupController
     from totemviz.tui.dial.controller import DialController
     from totemviz.tui.files.session_opener import SessionOpener
     from totemviz.tui.simulator.screen import SimulatorScreen
@@ -74,6 +75,13 @@ class ActivityController:
         from totemviz.tui.dial.controller import DialController
 
         return DialController(self._app, self._workspace, self._get_session_opener(), self._show_start_screen)
+
+    @cached_property
+    def checkups(self) -> CheckupController:
+        """The controller that opens checkups. It is created on first use."""
+        from totemviz.tui.checkup.controller import CheckupController
+
+        return CheckupController(self._app, self._simulator, self._get_session_opener(), self._show_start_screen)
 
     @cached_property
     def stalls(self) -> StallController:

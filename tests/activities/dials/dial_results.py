@@ -6,7 +6,8 @@ import msgspec
 
 from totemviz.activities.dials.cache import BUNDLED_DIR, encode_run, hash_inputs
 from totemviz.activities.dials.dial import find_dial, list_dial_names
-from totemviz.activities.dials.experiment import DialExperiment, complete_chains
+from totemviz.activities.dials.experiment import DialExperiment
+from totemviz.session.runs.series import complete_due_runs
 
 
 def update_results(name: str) -> None:
@@ -15,7 +16,7 @@ def update_results(name: str) -> None:
     chains = experiment.list_all_chains()
     while waiting := experiment.list_waiting_chains():
         total = sum(chain.run_count for chain in chains)
-        for _ in complete_chains(waiting):
+        for _ in complete_due_runs(waiting):
             count = sum(len(chain.runs) for chain in chains)
             print(f"\r{name}: simulated {count} of {total} runs.", end="", flush=True)
     print()

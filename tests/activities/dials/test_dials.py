@@ -20,7 +20,7 @@ from tests.paths import ROOT
 from tests.sim.first_runs import finish_first_run
 from totemviz import version
 from totemviz.activities.catalog import find_lesson
-from totemviz.activities.dials import background, cache
+from totemviz.activities.dials import cache
 from totemviz.activities.dials import chain as chain_module
 from totemviz.activities.dials.cache import RunCache, encode_run
 from totemviz.activities.dials.chain import Chain
@@ -33,6 +33,7 @@ from totemviz.events.status import State
 from totemviz.filetypes.detection import FileType
 from totemviz.protocols.corosync.conf import parse
 from totemviz.recording.input_files import InputOpener
+from totemviz.session.runs import background
 from totemviz.session.runs.trials import run_trial
 from totemviz.session.storage.share_strings import encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, embed_conf, generate_proxmox_conf, make_default_scenario
@@ -137,7 +138,7 @@ def test_every_position_runs_once_before_any_is_repeated() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), 2)
     harmless_run = DialExperiment(experiment.dial, cache=RunCache()).chain.runs[0]
     order = []
-    while chain := experiment.find_next_chain():
+    while chain := next(iter(experiment.list_waiting_chains()), None):
         order.append(chain.position.value)
         chain.runs.append(harmless_run)
     assert order[:6] == ["1s", "1s", "3s", "3s", "100ms", "100ms"]
@@ -270,7 +271,7 @@ def test_child_process_computes_the_same_runs_and_can_die(example: Path, monkeyp
     experiment = DialExperiment(find_dial(str(example)))
     (neighbor,) = experiment.results[1]
     others = set(multiprocessing.active_children())
-    with closing(background.BackgroundRuns(experiment)) as runs:
+    with closing(background.BackgroundRuns(experiment.list_waiting_chains)) as runs:
         while not runs.update():
             assert runs.is_busy
             time.sleep(0.02)
@@ -288,7 +289,7 @@ def test_run_with_too_many_events_is_abandoned(example: Path, monkeypatch: pytes
     open_disks = set(apsw.vfs_names())
     experiment = DialExperiment(find_dial(str(example)))
     assert complete_chain(experiment, "1s").error
-    assert experiment.find_next_chain() is not experiment.chain
+    assert experiment.chain not in experiment.list_waiting_chains()
     assert set(apsw.vfs_names()) <= open_disks
     assert run_totemviz("dial", example, "--headless").returncode == 2
 

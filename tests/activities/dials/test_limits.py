@@ -81,7 +81,7 @@ def describe_switch_limit(*, fails: bool, abandoned_index: int | None = None) ->
         (chain,) = experiment.results[abandoned_index]
         chain.add_run(run)
         chain.error = "The run has too many events."
-    while chain := experiment.find_next_chain():
+    while chain := next(iter(experiment.list_waiting_chains()), None):
         chain.add_run(run)
     return describe_limit(experiment, HostModel.MEASURED)
 

@@ -1,21 +1,14 @@
 """The state of an open dial: the selected position, the results so far, and the order of the remaining runs."""
 
-from collections.abc import Generator, Iterable
-from contextlib import closing
-from operator import attrgetter
-from typing import NamedTuple
-
 from totemviz.activities.dials.cache import RunCache
 from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.dial import Dial, Position, Value
-from totemviz.activities.dials.dominoes import DialRun
 from totemviz.activities.dials.limits import Limit, find_borderline_chains, find_limit
-from totemviz.session.runs.trials import run_trials
 from totemviz.sim.host.threads import HostModel
 
 
 class DialExperiment:
-    """A dial with its results. To compute them, repeatedly advance the chain that `find_next_chain` returns.
+    """A dial with its results. To compute them, repeatedly advance the first chain of `list_waiting_chains`.
 
     Args:
         dial: The dial.
@@ -121,35 +114,9 @@ class DialExperiment:
         highest_first = reversed(range(len(self.results)))
         nearest_first = sorted(highest_first, key=lambda index: abs(index - self.index))
         chains = [chain for index in nearest_first for chain in self.results[index]]
-        waiting = [chain for chain in chains if not (chain.is_final or chain.is_delegated)]
+        waiting = [chain for chain in chains if chain.is_waiting]
         if self.is_disk_table:
             return waiting
         never_run = [chain for chain in waiting if not chain.runs]
         to_repeat = [chain for chain in waiting if chain.runs]
         return never_run + to_repeat
-
-    def find_next_chain(self) -> Chain | None:
-        """Return the chain whose next run is the most urgent, or None."""
-        return next(iter(self.list_waiting_chains()), None)
-
-
-class _MissingRun(NamedTuple):
-    chain: Chain
-    repetition: int
-
-
-def complete_chains(chains: Iterable[Chain]) -> Generator[DialRun]:
-    """Compute the missing runs on all CPUs, and yield each one after adding it to its chain.
-
-    Every chain runs once before any chain is repeated. Afterward, a close call or a value near the limit might need
-    more runs. See `run_trials` for the possible exceptions.
-    """
-    plan: list[_MissingRun] = []
-    for chain in chains:
-        plan += [_MissingRun(chain, repetition) for repetition in chain.list_due_repetitions()]
-    plan.sort(key=attrgetter("repetition"))
-    trials = [chain.create_trial(repetition) for chain, repetition in plan]
-    with closing(run_trials(trials)) as runs:
-        for missing, run in zip(plan, runs, strict=True):
-            missing.chain.add_run(run)
-            yield run

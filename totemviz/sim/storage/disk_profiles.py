@@ -64,6 +64,11 @@ class DiskProfile(msgspec.Struct, frozen=True):
         """The transfer rate in MB/s for display, without the unit."""
         return f"{self.transfer_mb_per_second:,.7g}"
 
+    @property
+    def backup_rank(self) -> tuple[float, int]:
+        """A sort key for speed. The write speed comes first, because it decides how long a write waits for a backup."""
+        return self.transfer_mb_per_second, self.fsync_per_second
+
     def sample_sync_ns(self, rng: Random) -> int:
         """Return a random sync latency in nanoseconds, which is at least 1.
 

@@ -4,6 +4,7 @@ While a question is open, the user can answer it or look back. No key, click, or
 past the event that the question is about.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial
 
@@ -81,8 +82,10 @@ class LessonController:
 
     # Starting
 
-    def start(self, lesson: Lesson) -> None:
+    def start(self, lesson: Lesson, go_back: Callable[[], None] | None = None) -> None:
         """Open a lesson at the step where the user left off, or a challenge (a diagnosis exercise) from its start.
+
+        Escape then calls `go_back` if it is given, instead of showing the start screen.
 
         Raises:
             LessonError: The lesson refers to a key, a fault, or a part of the screen that doesn't exist.
@@ -90,19 +93,21 @@ class LessonController:
         workspace = self.workspace
         validate_ui_references(lesson)
         workspace.save_progress()
+        show = partial(self._open, go_back=go_back)
         is_web_version = bool(workspace.settings.page)
         if is_web_version:  # In a browser, redrawing a progress bar would slow this down to minutes.
-            self._open(LessonRun.open(lesson) if is_challenge(lesson) else workspace.progress.resume(lesson))
+            show(LessonRun.open(lesson) if is_challenge(lesson) else workspace.progress.resume(lesson))
         elif is_challenge(lesson):
-            workspace.run_job(LessonRun.open_job(lesson), self._open, "Simulating the outage")
+            workspace.run_job(LessonRun.open_job(lesson), show, "Simulating the outage")
         else:
-            workspace.run_job(workspace.progress.resume_job(lesson), self._open, "Resuming the lesson")
+            workspace.run_job(workspace.progress.resume_job(lesson), show, "Resuming the lesson")
 
-    def _open(self, run: LessonRun) -> None:
+    def _open(self, run: LessonRun, go_back: Callable[[], None] | None = None) -> None:
         if self.workspace.lesson is None and isinstance(self.workspace.session, Simulation):
             self._own_simulation = self.workspace.session
         watch_for_dead_ends(run, self.workspace.start_background_job)
         self.workspace.open(run.session, run, boot=False)
+        self.workspace.return_to_origin = go_back
         self.workspace.show_progress_warning()
         if self.workspace.progress.resume_notice and not is_challenge(run.lesson):
             self.workspace.show_notice(self.workspace.progress.resume_notice)

@@ -91,7 +91,8 @@ class LessonHostScreen[Result](Screen[Result]):
             hints = self._list_lesson_hints(self.lesson_run)
         if self.is_in_control:
             hints += self.list_own_hints()
-        back_caption = "menu" if self.lesson_run else "back"
+        has_origin = self.lesson_controller is None or self.lesson_controller.workspace.return_to_origin is not None
+        back_caption = "back" if has_origin else "menu"
         self.footer.hints = (*hints, KeyHint("back", back_caption, priority=LOW_PRIORITY))
         self.view.request_redraw()
 

@@ -1,4 +1,4 @@
-"""The dialog that shows the diagnosis of logs or a capture."""
+"""The dialog that shows the diagnosis of logs or a capture, or the report of a checkup."""
 
 import textwrap
 from typing import ClassVar
@@ -26,11 +26,12 @@ _CLOSING_COMMAND_IDS = ("step.next", "step.back", *(f"view.{view}" for view in V
 
 
 class ReportDialog(Dialog[None]):
-    """A dialog with the `totemviz explain` report. Stepping or switching to another view closes it.
+    """A dialog with a report. Stepping or switching to another view closes it.
 
     Args:
         report: The report to show.
         docked: Whether the dialog covers only the lower half of the screen, so that the Timeline view stays visible.
+        heading: The title of the dialog.
     """
 
     AUTO_FOCUS = "VerticalScroll"
@@ -46,8 +47,8 @@ class ReportDialog(Dialog[None]):
         ),
     ]
 
-    def __init__(self, report: Report, *, docked: bool = False) -> None:
-        super().__init__("Diagnosis", {"escape": "close", "down": "scroll", "z": "resize"})
+    def __init__(self, report: Report, *, docked: bool = False, heading: str = "Diagnosis") -> None:
+        super().__init__(heading, {"escape": "close", "down": "scroll", "z": "resize"})
         self._report = report
         self.set_class(docked, "docked")
 

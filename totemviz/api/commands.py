@@ -1,4 +1,4 @@
-"""Formats the `totemviz run` commands that reproduce a repeated run."""
+"""Formats the `totemviz run` commands that reproduce a repeated run, or a situation of a checkup."""
 
 import shlex
 

@@ -1,0 +1,87 @@
+"""The obvious changes that might reduce the harm of a situation. Only a simulation shows whether they do."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
+from totemviz.session.checkup.checks import Check, Row
+from totemviz.session.checkup.findings import Harm, Reach
+from totemviz.session.checkup.situations import ChangeKind, Situation, get_disk_kind
+from totemviz.sim.conf_edits import copy_with_links, copy_with_qdevice
+from totemviz.sim.scenario import Scenario, embed_conf
+
+BETTER_DISK = "ssd-plp"
+
+
+class Change(NamedTuple):
+    """One change to a cluster, or to the way in which the admin does planned work.
+
+    Attributes:
+        nodeids: The nodes that get a better disk.
+    """
+
+    kind: ChangeKind
+    nodeids: tuple[int, ...] = ()
+
+    def apply_to_cluster(self, cluster: Scenario, conf: CorosyncConf) -> Scenario:
+        """Return the changed cluster. Raise `ConfError` if corosync doesn't allow the change."""
+        match self.kind:
+            case "link":
+                return _with_conf(cluster, copy_with_links(conf, 2))
+            case "qdevice":
+                return _with_conf(cluster, copy_with_qdevice(conf))
+            case "disk":
+                return replace(cluster, disks=cluster.disks | dict.fromkeys(map(str, self.nodeids), BETTER_DISK))
+            case "disarm":
+                return cluster
+
+    def apply_to_situation(self, situation: Situation) -> Situation:
+        """Return the situation as it occurs after the change."""
+        return replace(situation, faults=situation.disarmed_faults) if self.kind == "disarm" else situation
+
+
+def _with_conf(cluster: Scenario, conf: CorosyncConf) -> Scenario:
+    if cluster.cluster.conf_text:
+        return embed_conf(cluster, conf)
+    spec = replace(cluster.cluster, links=len(conf.links), qdevice=conf.quorum.device is not None)
+    return replace(cluster, cluster=spec)
+
+
+def iter_changes(row: Row, cluster: Scenario) -> Iterator[tuple[Change, Scenario]]:
+    """Yield each change that is worth trying for a complete row, along with the changed cluster."""
+    worst = row.worst
+    if worst is None or worst.finding.reach is Reach.NO_HARM:
+        return
+    for kind in row.situation.changes:
+        change = Change(kind, _list_slow_nodes(row, worst, cluster) if kind == "disk" else ())
+        if _applies(change, worst):
+            with suppress(ConfError):
+                yield change, change.apply_to_cluster(cluster, worst.conf)
+
+
+def _applies(change: Change, check: Check) -> bool:
+    conf = check.conf
+    run = check.worst_run
+    match change.kind:
+        case "link":
+            return len(conf.links) == 1
+        case "qdevice":
+            # The manual advises against a QDevice for an odd number of nodes (`pvecm.adoc`, Supported Setups).
+            is_recommended = len(conf.nodes) % 2 == 0 and all(node.votes == 1 for node in conf.nodes)
+            is_missing = is_recommended and conf.quorum.device is None
+            return is_missing and not set(check.hit).issuperset(run.without_quorum_s)
+        case "disk":
+            return bool(change.nodeids)
+        case "disarm":
+            return check.finding.harm in (Harm.CLOSE_CALL, Harm.FENCED)
+
+
+def _list_slow_nodes(row: Row, worst: Check, cluster: Scenario) -> tuple[int, ...]:
+    """Return the nodes whose kind of disk made the harm reach as far as in the worst check."""
+    harmed = [check.cast["disk"] for check in row.checks if check.finding.reach is worst.finding.reach]
+    kinds = {get_disk_kind(cluster, node.nodeid) for node in harmed}
+    nodeids = [node.nodeid for node in worst.conf.nodes if get_disk_kind(cluster, node.nodeid) in kinds]
+    return tuple(nodeid for nodeid in nodeids if cluster.get_disk_profile(nodeid).name != BETTER_DISK)

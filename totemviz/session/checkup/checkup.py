@@ -1,0 +1,179 @@
+"""The state of a checkup: its rows, the changes that were tried, and the order of the remaining runs."""
+
+import ipaddress
+from collections.abc import Generator
+from typing import NamedTuple
+
+from totemviz.grouping import group_by
+from totemviz.model.outcomes.close_calls import MAX_RUNS
+from totemviz.model.outcomes.outcome import Outcome
+from totemviz.session.checkup.changes import Change, iter_changes
+from totemviz.session.checkup.checks import Check, CheckStore, Row
+from totemviz.session.checkup.findings import Finding, Harm, Reach
+from totemviz.session.checkup.situations import load_situations
+from totemviz.session.cluster_facts import list_changes
+from totemviz.session.runs.series import complete_due_runs
+from totemviz.sim.conf_edits import copy_with_node_name
+from totemviz.sim.scenario import Scenario, build_cluster_conf, embed_conf
+
+
+class Attempt(NamedTuple):
+    """A change that is tried for a situation, with the situation's row `before` and `after` it."""
+
+    change: Change
+    before: Row
+    after: Row
+
+    @property
+    def findings(self) -> tuple[Finding, Finding]:
+        """The findings before and after the change. The attempt must be complete."""
+        assert self.before.worst is not None and self.after.worst is not None
+        return self.before.worst.finding, self.after.worst.finding
+
+    @property
+    def has_helped(self) -> bool:
+        """Whether all runs have finished, and the worst of them had a lesser kind of harm."""
+        if not self.after.is_complete:
+            return False
+        before, after = self.findings
+        return after.level < before.level
+
+
+class Remedy(NamedTuple):
+    """A change, and the attempts in which it has helped."""
+
+    change: Change
+    attempts: list[Attempt]
+
+    @property
+    def benefit(self) -> tuple[int, int, int]:
+        """A sort key that counts the healthy nodes that are spared, then the avoided fencings, then the situations."""
+        spared_count = 0
+        avoided_count = 0
+        for before, after in (attempt.findings for attempt in self.attempts):
+            if before.reach is Reach.SPREADS and after.reach is not Reach.SPREADS:
+                spared_count += len(before.nodes)
+            if before.harm is Harm.FENCED and after.harm is not Harm.FENCED:
+                avoided_count += len(before.nodes)
+        return spared_count, avoided_count, len(self.attempts)
+
+
+class Checkup:
+    """The checkup of a cluster. To compute it, advance the checks of `list_waiting_checks`, or use `iter_runs`.
+
+    Args:
+        cluster: The cluster, as from `extract_cluster`.
+        previous_cluster: The cluster before the user changed it, or None.
+        store: The checks that can be reused, or None.
+
+    Attributes:
+        simulated_cluster: The cluster with other names for any nodes that are named after their IP address.
+        rows: The situations that can occur in the cluster, in the order of their file.
+        differences: How the cluster differs from the previous one, as from `list_changes`.
+        previous_rows: The rows of the previous cluster, by the name of their situation.
+    """
+
+    def __init__(
+        self, cluster: Scenario, previous_cluster: Scenario | None = None, store: CheckStore | None = None
+    ) -> None:
+        self.cluster = cluster
+        self.previous_cluster = previous_cluster
+        self.simulated_cluster = _hide_addresses(cluster)
+        self.conf = build_cluster_conf(self.simulated_cluster)
+        self._store = store or CheckStore()
+        self._attempts: dict[str, list[Attempt]] = {}
+        self.rows = self._create_rows(self.simulated_cluster)
+        self.differences: list[str] = []
+        self.previous_rows: dict[str, Row] = {}
+        if previous_cluster is not None:
+            before = _hide_addresses(previous_cluster)
+            self.differences = list_changes(before, self.simulated_cluster)
+            self.previous_rows = {row.situation.name: row for row in self._create_rows(before)}
+
+    def _create_rows(self, cluster: Scenario) -> list[Row]:
+        rows = (self._store.create_row(situation, cluster) for situation in load_situations())
+        return [row for row in rows if row.checks]
+
+    def list_attempts(self, row: Row) -> list[Attempt]:
+        """Return the changes that are tried for a row. There are none until the row is complete."""
+        name = row.situation.name
+        if name not in self._attempts and row.is_complete:
+            self._attempts[name] = [
+                Attempt(change, row, self._store.create_row(change.apply_to_situation(row.situation), changed))
+                for change, changed in iter_changes(row, self.simulated_cluster)
+            ]
+        return self._attempts.get(name, [])
+
+    def list_all_attempts(self) -> list[Attempt]:
+        """Return the attempts of all rows, beginning with the worst row."""
+        return [attempt for row in self.rank_rows() for attempt in self.list_attempts(row)]
+
+    def rank_rows(self) -> list[Row]:
+        """Return the rows, the worst first. Those without a result come last."""
+        return sorted(self.rows, key=lambda row: row.worst.finding.rank if row.worst else (), reverse=True)
+
+    def rank_remedies(self) -> list[Remedy]:
+        """Return the changes that have helped, beginning with the one that removed the most harm."""
+        helpful = [attempt for attempt in self.list_all_attempts() if attempt.has_helped]
+        remedies = (Remedy(*group) for group in group_by(helpful, lambda attempt: attempt.change).items())
+        return sorted(remedies, key=lambda remedy: remedy.benefit, reverse=True)
+
+    def list_checks(self) -> list[Check]:
+        """Return all checks that are known so far, the most urgent first.
+
+        Every row gets a result first. The other kinds of disks follow, then the repeats, and finally the changes.
+        """
+        rows = [*self.rows, *self.previous_rows.values()]
+        first_checks = [row.checks[0] for row in rows]
+        other_checks = [check for row in rows for check in row.checks[1:]]
+        checks = sorted([*first_checks, *other_checks], key=lambda check: bool(check.runs))
+        changed = [check for attempt in self.list_all_attempts() for check in attempt.after.checks]
+        return list(dict.fromkeys([*checks, *changed]))
+
+    def list_waiting_checks(self) -> list[Check]:
+        """Return the checks that need another run, the most urgent first. A run that has begun is finished first."""
+        waiting = (check for check in self.list_checks() if check.is_waiting)
+        return sorted(waiting, key=lambda check: not check.has_run_in_progress)
+
+    @property
+    def is_final(self) -> bool:
+        """Whether no more runs will follow."""
+        return all(check.is_final for check in self.list_checks())
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all runs have finished, and none was abandoned."""
+        return all(check.is_complete for check in self.list_checks())
+
+    def estimate_progress(self) -> float:
+        """Return the progress, from 0 to 1. It can decrease, because a result can call for more runs."""
+        checks = self.list_checks()
+        # Until a row is complete, assume that all of its changes will be tried.
+        unknown_count = sum(len(row.situation.changes) for row in self.rows if not row.is_final)
+        done = sum(1 if check.is_final else (len(check.runs) + check.progress) / MAX_RUNS for check in checks)
+        return done / (len(checks) + unknown_count)
+
+    def iter_runs(self) -> Generator[Outcome]:
+        """Compute the missing runs on all CPUs, and yield each one. See `run_trials` for the possible exceptions."""
+        while waiting := self.list_waiting_checks():
+            yield from complete_due_runs(waiting)
+
+
+def _hide_addresses(cluster: Scenario) -> Scenario:
+    """Return the cluster with a name such as `node3` for each node whose name is an IP address.
+
+    A checkup is meant to be handed on, and corosync.conf needn't name the nodes.
+    """
+    conf = build_cluster_conf(cluster)
+    unnamed = [node for node in conf.nodes if _is_address(node.name)]
+    for node in unnamed:
+        conf = copy_with_node_name(conf, node.nodeid, f"node{node.nodeid}")
+    return embed_conf(cluster, conf) if unnamed else cluster
+
+
+def _is_address(name: str) -> bool:
+    try:
+        ipaddress.ip_address(name)
+    except ValueError:
+        return False
+    return True

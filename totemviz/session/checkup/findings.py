@@ -1,0 +1,111 @@
+"""Judges a run of a checkup by the worst harm, and by how far that harm reached."""
+
+from collections.abc import Collection, Mapping
+from enum import IntEnum
+from typing import NamedTuple
+
+from totemviz.events.status import State
+from totemviz.model.outcomes.close_calls import CLOSE_CALL_S
+from totemviz.model.outcomes.outcome import Outcome, list_broken_guarantees
+
+MIN_HANG_S = 1
+"""Nobody notices if /etc/pve is blocked for less time than this."""
+
+
+class Reach(IntEnum):
+    """How far the harm reached. A greater value is worse."""
+
+    NO_HARM = 0
+    EXPECTED = 1
+    NO_NODE_LEFT = 2
+    SPREADS = 3
+
+
+class Harm(IntEnum):
+    """What happened to a node. A greater value is worse."""
+
+    NONE = 0
+    HANG = 1
+    TOKEN_WAIT = 2
+    OFFLINE = 3
+    NO_QUORUM = 4
+    CLOSE_CALL = 5
+    FENCED = 6
+    BROKEN_GUARANTEE = 7
+
+
+class Finding(NamedTuple):
+    """The worst harm of a run.
+
+    Attributes:
+        nodes: The names of the nodes that suffered it.
+        time_s: How long the harm lasted. For a close call, this is the time that the watchdog had left, and for a node
+            that was fenced or offline, it is the longest downtime of a guest.
+        has_lost_majority: Whether healthy nodes suffered because the admin took down most of the votes.
+    """
+
+    reach: Reach
+    harm: Harm
+    nodes: tuple[str, ...] = ()
+    time_s: float = 0
+    has_lost_majority: bool = False
+
+    @property
+    def level(self) -> tuple[Reach, Harm]:
+        """The kind of harm. A greater value is worse."""
+        return self.reach, self.harm
+
+    @property
+    def severity(self) -> tuple[float, ...]:
+        """A sort key for the runs of a check. As for `totemviz run`, a run isn't worse only because it took longer."""
+        return *self.level, len(self.nodes), -self.time_s if self.harm is Harm.CLOSE_CALL else 0
+
+    @property
+    def rank(self) -> tuple[float, ...]:
+        """A sort key for checks. It ignores the guests' downtime, which depends mostly on who is the HA master."""
+        return *self.severity, 0 if self.harm in (Harm.OFFLINE, Harm.FENCED) else self.time_s
+
+
+def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool) -> Finding:
+    """Return the finding of a run.
+
+    Args:
+        outcome: The outcome of the run.
+        hit: The names of the nodes that the situation makes fail or reboot.
+        gives_up_majority: Whether the admin takes down more than half of the votes, which no cluster can survive.
+    """
+    if list_broken_guarantees(outcome) or State.SPLIT_BRAIN in outcome.states_s:
+        return Finding(Reach.SPREADS, Harm.BROKEN_GUARANTEE, tuple(outcome.letters))
+    healthy = [name for name in outcome.letters if name not in hit]
+    finding = _find_worst(outcome, healthy)
+    is_short_hang = finding.harm is Harm.HANG and finding.time_s < CLOSE_CALL_S
+    if finding.harm is not Harm.NONE and not is_short_hang:
+        return finding._replace(has_lost_majority=True) if gives_up_majority else finding._replace(reach=Reach.SPREADS)
+    finding = _find_worst(outcome, outcome.letters)
+    is_no_node_left = not healthy and finding.harm in (Harm.OFFLINE, Harm.FENCED)
+    return finding._replace(reach=Reach.NO_NODE_LEFT) if is_no_node_left else finding
+
+
+def _find_worst(outcome: Outcome, names: Collection[str]) -> Finding:
+    """Return the worst harm to some nodes, as if it were expected."""
+
+    def select(times_s: Mapping[str, float]) -> dict[str, float]:
+        return {name: times_s[name] for name in names if name in times_s}
+
+    downtime_s = max(outcome.downtime_s.values(), default=0)
+    if fenced := tuple(name for name in names if name in outcome.fenced):
+        return Finding(Reach.EXPECTED, Harm.FENCED, fenced, downtime_s)
+    # What a node goes through while it shuts down and boots is a part of its outage.
+    if offline := select(outcome.states_s.get(State.OFF, {})):
+        return Finding(Reach.EXPECTED, Harm.OFFLINE, tuple(offline), downtime_s)
+    margins_s = {name: left_s for name, left_s in select(outcome.watchdog_margins_s).items() if left_s < CLOSE_CALL_S}
+    if margins_s:
+        return Finding(Reach.EXPECTED, Harm.CLOSE_CALL, tuple(margins_s), min(margins_s.values()))
+    if lost_s := select(outcome.without_quorum_s):
+        return Finding(Reach.EXPECTED, Harm.NO_QUORUM, tuple(lost_s), max(lost_s.values()))
+    if names and outcome.longest_token_wait_s >= CLOSE_CALL_S:
+        return Finding(Reach.EXPECTED, Harm.TOKEN_WAIT, tuple(names), outcome.longest_token_wait_s)
+    blocked_s = select(outcome.states_s.get(State.PMXCFS_BLOCKED, {}))
+    if hangs_s := {name: time_s for name, time_s in blocked_s.items() if time_s >= MIN_HANG_S}:
+        return Finding(Reach.EXPECTED, Harm.HANG, tuple(hangs_s), max(hangs_s.values()))
+    return Finding(Reach.NO_HARM, Harm.NONE)

@@ -1,0 +1,229 @@
+"""Draws a checkup: the cluster, the changes that helped, a row for each situation, and the selected row's details.
+
+Text is wrapped, and a paragraph that doesn't fit is left out, so no sentence is ever cut off.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+from typing import NamedTuple
+
+from totemviz.formatting import format_count, join_with_and
+from totemviz.session.checkup import text
+from totemviz.session.checkup.checks import Row
+from totemviz.session.checkup.checkup import Checkup
+from totemviz.session.checkup.findings import Harm, Reach
+from totemviz.session.checkup.report import iter_warnings, list_disks
+from totemviz.session.cluster_facts import list_facts
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Line, Span, join_columns, measure_line, wrap_text
+
+_REACH_TONES = {
+    Reach.SPREADS: Tone.PROBLEM,
+    Reach.NO_NODE_LEFT: Tone.TOKEN,
+    Reach.EXPECTED: Tone.DATA,
+    Reach.NO_HARM: Tone.DIM,  # No result is green, because a checkup can't show that a cluster is safe.
+    None: Tone.FAINT,
+}
+_MAX_WIDTH = 104
+_TITLE_WIDTH = 29
+_MIN_RESULT_WIDTH = 36
+_MIN_TABLE_HEIGHT = 6
+_MIN_DETAILS_HEIGHT = 4
+_ROOMY_DETAILS_HEIGHT = 7
+_MAX_WRAPPED_LINES = 1_000
+
+
+class CheckupPicture(NamedTuple):
+    """A drawn checkup, and the row of the checkup that each line of the `canvas` belongs to."""
+
+    canvas: Canvas
+    rows_by_y: dict[int, Row]
+
+
+class _TableLine(NamedTuple):
+    """A line of the table. A heading has no row."""
+
+    line: Line
+    row: Row | None = None
+
+
+def draw_checkup(
+    checkup: Checkup, selected: Row, size: tuple[int, int], *, status: str, hint: str, flat: bool = False
+) -> CheckupPicture:
+    """Draw a checkup.
+
+    Args:
+        checkup: The checkup, which can be unfinished.
+        selected: The row whose details are shown.
+        size: The width and the height in cells.
+        status: What the checkup is doing, or "" if it has finished.
+        hint: The sentence that replaces the assumptions if they don't fit.
+        flat: See `Canvas`.
+    """
+    canvas = Canvas(*size, flat=flat)
+    margin = max(1, (canvas.width - _MAX_WIDTH) // 2)
+    width = canvas.width - 2 * margin
+    table = _build_table(checkup, selected, width)
+    caveats = _wrap_all(((line, Tone.FAINT) for line in text.list_caveats(checkup).describe()), width)
+    top = _build_top(checkup, status, width, is_roomy=True)
+    is_roomy = len(top) + len(table) + 1 + _ROOMY_DETAILS_HEIGHT + 1 + len(caveats) <= canvas.height
+    if not is_roomy:
+        top = _build_top(checkup, status, width, is_roomy=False)
+    bottom = caveats if is_roomy else _wrap(hint, Tone.FAINT, width)
+    if len(top) + _MIN_TABLE_HEIGHT + len(bottom) > canvas.height:  # The report has everything that is left out.
+        top = _wrap(status or text.describe_headline(checkup), Tone.HEAD, width)
+    free_height = canvas.height - len(top) - len(bottom)
+    table = _scroll(table, selected, free_height)
+
+    for y, line in (*enumerate(top), *enumerate(bottom, canvas.height - len(bottom))):
+        canvas.put_line(margin, y, line)
+    for y, (line, row) in enumerate(table, len(top)):
+        if row is selected:
+            canvas.fill(Region(margin, y, width, 1), Tone.BLOCK)
+        canvas.put_line(margin, y, line)
+    gap = int(free_height - len(table) > _MIN_DETAILS_HEIGHT)
+    details = Region(margin, len(top) + len(table) + gap, width, free_height - len(table) - gap)
+    _draw_details(canvas, details, checkup, selected)
+    return CheckupPicture(canvas, {y: row for y, (_, row) in enumerate(table, len(top)) if row is not None})
+
+
+def _wrap(paragraph: str, tone: Tone, width: int) -> list[Line]:
+    return [[(line, tone)] for line in wrap_text(paragraph, width, _MAX_WRAPPED_LINES)] if paragraph else []
+
+
+def _wrap_all(paragraphs: Iterable[Span], width: int) -> list[Line]:
+    return [line for paragraph, tone in paragraphs for line in _wrap(paragraph, tone, width)]
+
+
+def _flow(spans: Sequence[Span], width: int, separator: str = " ") -> list[Line]:
+    """Put as many spans into each line as fit. Only a span that is wider than a line is wrapped."""
+    lines: list[Line] = []
+    for span in spans:
+        if lines and measure_line([*lines[-1], (separator, Tone.FAINT), span]) <= width:
+            lines[-1] += [(separator, Tone.FAINT), span]
+        else:
+            lines += _wrap(*span, width)
+    return lines
+
+
+# The cluster and the changes that helped
+
+
+def _build_top(checkup: Checkup, status: str, width: int, *, is_roomy: bool) -> list[Line]:
+    facts = [(fact, Tone.TEXT) for fact in list_facts(checkup.simulated_cluster)]
+    gap: list[Line] = [[]] if is_roomy else []
+    return [
+        *gap,
+        *_flow([("Checkup", Tone.HEAD), *facts], width, " · "),
+        *_flow([(disk, Tone.DIM) for disk in list_disks(checkup)], width, " · "),
+        *(_wrap(text.describe_differences(checkup), Tone.MEMBERSHIP, width) or [[]]),
+        *(gap if checkup.previous_cluster else []),
+        *_wrap(text.describe_headline(checkup), Tone.HEAD, width),
+        *gap,
+        *_build_remedies(checkup, status, width, is_roomy=is_roomy),
+        [],
+    ]
+
+
+def _build_remedies(checkup: Checkup, status: str, width: int, *, is_roomy: bool) -> list[Line]:
+    """Return the changes that helped. Until all have been tried, their order isn't known, so show the status."""
+    if status:
+        return _wrap(status, Tone.TOKEN, width)
+    lines = _wrap_all(((warning, Tone.TOKEN) for warning in iter_warnings(checkup)), width)
+    remedies = checkup.rank_remedies()
+    if not remedies:
+        return lines + _wrap(text.describe_lack_of_remedies(checkup), Tone.DIM, width)
+    changes = [text.describe_change(checkup, remedy.change) for remedy in remedies]
+    if not is_roomy:
+        first, *others = (f"{change}." for change in changes)
+        lines += _flow([("Helped most:", Tone.DIM), (first, Tone.SUCCESS)], width)
+        rest = [("Also helped:", Tone.DIM), *((other, Tone.TEXT) for other in others)]
+        return lines + (_flow(rest, width) if others else [])
+    lines.append([("What helped", Tone.DIM)])
+    for number, (change, remedy) in enumerate(zip(changes, remedies, strict=True), 1):
+        count = f"({format_count(len(remedy.attempts), 'situation')})"
+        lines += _flow([(f"{number}. {change}", Tone.SUCCESS if number == 1 else Tone.TEXT), (count, Tone.DIM)], width)
+    return lines
+
+
+# The table
+
+
+def _build_table(checkup: Checkup, selected: Row, width: int) -> list[_TableLine]:
+    table = []
+    for reach, rows in groupby(checkup.rank_rows(), text.get_reach):
+        table.append(_TableLine([(text.REACH_HEADINGS[reach], _REACH_TONES[reach])]))
+        for row in rows:
+            table += (_TableLine(line, row) for line in _build_row(checkup, row, width, is_selected=row is selected))
+    names = {row.situation.name for row in checkup.rows}
+    if gone := [f"“{row.situation.title}”" for name, row in checkup.previous_rows.items() if name not in names]:
+        table += map(_TableLine, _wrap(f"No longer possible: {join_with_and(gone)}", Tone.FAINT, width))
+    return table
+
+
+def _build_row(checkup: Checkup, row: Row, width: int, *, is_selected: bool) -> list[Line]:
+    title = [(f"▸ {row.situation.title}", Tone.HEAD) if is_selected else (f"  {row.situation.title}", Tone.TEXT)]
+    result = text.describe_result(row)
+    before = text.describe_previous_result(checkup, row)
+    tone = _choose_tone(row)
+    if not before:
+        spans = [(result, tone)]
+    elif before == result:
+        spans = [(result, tone), ("(as before)", Tone.FAINT)]
+    else:
+        spans = [(before, Tone.FAINT), (f"→ {result}", tone)]
+    if width >= _TITLE_WIDTH + _MIN_RESULT_WIDTH:
+        return join_columns([title], _flow(spans, width - _TITLE_WIDTH), _TITLE_WIDTH)
+    return [title, *join_columns([], _flow(spans, width - 4), 4)]
+
+
+def _choose_tone(row: Row) -> Tone:
+    reach = text.get_reach(row)
+    if reach is Reach.SPREADS and row.worst is not None and row.worst.finding.harm < Harm.FENCED:
+        return Tone.TOKEN
+    return Tone.TEXT if reach is Reach.EXPECTED else _REACH_TONES[reach]
+
+
+def _scroll(table: list[_TableLine], selected: Row, height: int) -> list[_TableLine]:
+    """Return the whole rows around the selected one that fit in `height` lines, with a mark if there are more."""
+    if len(table) <= height:
+        return table
+    blocks = [list(lines) for _, lines in groupby(table, lambda line: line.row)]
+    last = next(index for index, block in enumerate(blocks) if block[0].row is selected)
+    first = 0
+    while first < last and sum(map(len, blocks[first : last + 1])) >= height:
+        first += 1
+    shown: list[_TableLine] = []
+    for block in blocks[first:]:
+        if shown and len(shown) + len(block) >= height:
+            return [*shown, _TableLine([("  ↓ more", Tone.FAINT)])]
+        shown += block
+    return [_TableLine([("  ↑ more", Tone.FAINT)]), *shown]
+
+
+# The details
+
+
+def _draw_details(canvas: Canvas, area: Region, checkup: Checkup, row: Row) -> None:
+    lines: list[Line] = []
+    for paragraph in _iter_details(checkup, row, area.width - 2):
+        if len(lines) + len(paragraph) > area.height:
+            break
+        lines += paragraph
+    canvas.fill(area._replace(height=len(lines)), Tone.BOX)
+    for y, line in enumerate(lines, area.y):
+        canvas.put_line(area.x + 1, y, line)
+
+
+def _iter_details(checkup: Checkup, row: Row, width: int) -> Iterator[list[Line]]:
+    """Yield the lines of each paragraph about a row, beginning with the most important one."""
+    yield _wrap(text.describe_story(row), Tone.TEXT, width)
+    for attempt in checkup.list_attempts(row):
+        change = text.describe_change(checkup, attempt.change)
+        tone = Tone.SUCCESS if attempt.has_helped else Tone.DIM
+        yield _flow([(change, Tone.TEXT), (f"→ {text.describe_attempt(attempt)}", tone)], width)
+    yield _wrap(text.describe_other_disks(row), Tone.DIM, width)
+    if row.worst is not None:
+        yield _wrap(row.worst.worst_run.summary, Tone.DIM, width)
