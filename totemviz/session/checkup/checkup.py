@@ -2,10 +2,12 @@
 
 import ipaddress
 from collections.abc import Generator
+from enum import IntEnum
+from statistics import fmean
 from typing import NamedTuple
 
 from totemviz.grouping import group_by
-from totemviz.model.outcomes.close_calls import MAX_RUNS
+from totemviz.model.outcomes.close_calls import MAX_RUNS, is_close_call
 from totemviz.model.outcomes.outcome import Outcome
 from totemviz.session.checkup.changes import Change, iter_changes
 from totemviz.session.checkup.checks import Check, CheckStore, Row
@@ -15,6 +17,14 @@ from totemviz.session.cluster_facts import list_changes
 from totemviz.session.runs.series import complete_due_runs
 from totemviz.sim.conf_edits import copy_with_node_name
 from totemviz.sim.scenario import Scenario, build_cluster_conf, embed_conf
+
+
+class Stage(IntEnum):
+    """The stages of a checkup, in order."""
+
+    FIRST_RUNS = 0
+    REPEATS = 1
+    CHANGES = 2
 
 
 class Attempt(NamedTuple):
@@ -145,13 +155,18 @@ class Checkup:
         """Whether all runs have finished, and none was abandoned."""
         return all(check.is_complete for check in self.list_checks())
 
-    def estimate_progress(self) -> float:
-        """Return the progress, from 0 to 1. It can decrease, because a result can call for more runs."""
-        checks = self.list_checks()
-        # Until a row is complete, assume that all of its changes will be tried.
-        unknown_count = sum(len(row.situation.changes) for row in self.rows if not row.is_final)
-        done = sum(1 if check.is_final else (len(check.runs) + check.progress) / MAX_RUNS for check in checks)
-        return done / (len(checks) + unknown_count)
+    def measure_progress(self) -> tuple[Stage, float]:
+        """Return the current stage, and how much of it is done, from 0 to 1."""
+        checks = [check for row in (*self.rows, *self.previous_rows.values()) for check in row.checks]
+        if not all(check.runs or check.is_final for check in checks):
+            return Stage.FIRST_RUNS, fmean(1 if check.runs or check.is_final else check.progress for check in checks)
+        if not all(check.is_final for check in checks):
+            close_calls = [check for check in checks if check.runs and is_close_call(check.runs[0])]
+            done = (MAX_RUNS if check.is_final else len(check.runs) + check.progress for check in close_calls)
+            return Stage.REPEATS, (fmean(done) - 1) / (MAX_RUNS - 1)
+        changed = [check for attempt in self.list_all_attempts() for check in attempt.after.checks]
+        shares = [1 if check.is_final else check.progress for check in changed]
+        return Stage.CHANGES, fmean(shares or [1])
 
     def iter_runs(self) -> Generator[Outcome]:
         """Compute the missing runs on all CPUs, and yield each one. See `run_trials` for the possible exceptions."""

@@ -10,7 +10,7 @@ from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.outcome import format_time
 from totemviz.session.checkup.changes import Change
 from totemviz.session.checkup.checks import Check, Row
-from totemviz.session.checkup.checkup import Attempt, Checkup
+from totemviz.session.checkup.checkup import Attempt, Checkup, Stage
 from totemviz.session.checkup.findings import Harm, Reach
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.units import SECOND
@@ -21,6 +21,12 @@ REACH_HEADINGS = {
     Reach.EXPECTED: "Expected harm",
     Reach.NO_HARM: "No harm in these runs",
     None: "No result yet",
+}
+
+_STAGE_TEXTS = {
+    Stage.FIRST_RUNS: "Simulating each situation",
+    Stage.REPEATS: "Repeating the close calls with other timing",
+    Stage.CHANGES: "Trying changes that might help",
 }
 
 FENCING_DEFINITION = "A node is fenced when its watchdog resets it, which stops all of its guests."
@@ -53,7 +59,12 @@ def describe_headline(checkup: Checkup) -> str:
         text = f"No node was left in {total_count} of {tried}"
     else:
         text = f"There was no unexpected harm in the {tried}"
-    return f"{text}." if all(row.is_complete for row in checkup.rows) else f"{text} so far."
+    if not all(row.is_complete for row in checkup.rows):
+        return f"{text} so far."
+    previous_rows = checkup.previous_rows.values()
+    if spreading_count and not total_count and previous_rows and all(row.is_complete for row in previous_rows):
+        return f"{text} (before: {list(map(get_reach, previous_rows)).count(Reach.SPREADS)} of {len(previous_rows)})."
+    return f"{text}."
 
 
 def describe_differences(checkup: Checkup) -> str:
@@ -63,14 +74,8 @@ def describe_differences(checkup: Checkup) -> str:
 
 def describe_progress(checkup: Checkup) -> str:
     """Return what an unfinished checkup is doing."""
-    checks = [check for row in (*checkup.rows, *checkup.previous_rows.values()) for check in row.checks]
-    if not all(check.runs or check.error for check in checks):
-        stage = "Simulating each situation"
-    elif not all(check.is_final for check in checks):
-        stage = "Repeating the close calls with other timing"
-    else:
-        stage = "Trying changes that might help"
-    return f"{stage} (about {checkup.estimate_progress():.0%} done)"
+    stage, share = checkup.measure_progress()
+    return f"Step {stage + 1} of {len(Stage)}: {_STAGE_TEXTS[stage]} ({share:.0%})"
 
 
 def describe_result(row: Row) -> str:

@@ -6,6 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from totemviz.fileio.atomic import write_atomic
 from totemviz.session.checkup.checks import CheckStore, Row
 from totemviz.session.checkup.checkup import Checkup
@@ -94,7 +96,10 @@ class CheckupController:
                 dialog = ClusterDialog((checkup.cluster, build_cluster_conf(checkup.cluster)), "Change the cluster")
                 self._workspace.show_dialog(dialog, partial(self._compare, checkup.cluster))
             case "details":
-                self._workspace.show_dialog(ReportDialog(build_report(checkup), heading="Checkup"))
+                report = build_report(checkup)
+                *results, method = report.sections  # The screen already shows most of the results.
+                details = ReportDialog(replace(report, sections=(method, *results)), heading="Checkup")
+                self._workspace.show_dialog(details)
             case "save":
                 field = PromptField("File name", find_unused_filename("checkup", ".html"))
                 prompt = PromptDialog("Save a page to print or hand on", [field], validate_new_filename, "save")

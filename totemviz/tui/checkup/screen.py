@@ -135,7 +135,7 @@ class CheckupScreen(Screen[None]):
             KeyHint("save", "save", HIGH_PRIORITY),
             KeyHint("fault", "sandbox", RAISED_PRIORITY),
             KeyHint("checkup.details"),
-            KeyHint("back", "stop", TOP_PRIORITY) if self.is_computing else KeyHint("back", "back"),
+            KeyHint("back", "stop", TOP_PRIORITY) if self.is_computing else KeyHint("back", "back", RAISED_PRIORITY),
         )
         self.view.request_redraw()
 

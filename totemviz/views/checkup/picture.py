@@ -10,28 +10,24 @@ from typing import NamedTuple
 from totemviz.formatting import format_count, join_with_and
 from totemviz.session.checkup import text
 from totemviz.session.checkup.checks import Row
-from totemviz.session.checkup.checkup import Checkup
-from totemviz.session.checkup.findings import Harm, Reach
+from totemviz.session.checkup.checkup import Attempt, Checkup
+from totemviz.session.checkup.findings import Reach
 from totemviz.session.checkup.report import iter_warnings, list_disks
 from totemviz.session.cluster_facts import list_facts
+from totemviz.views.checkup.cards import CARD_HEIGHT, can_draw_cards, draw_cards
+from totemviz.views.checkup.tones import REACH_TONES, choose_tone
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Line, Span, join_columns, measure_line, wrap_text
 
-_REACH_TONES = {
-    Reach.SPREADS: Tone.PROBLEM,
-    Reach.NO_NODE_LEFT: Tone.TOKEN,
-    Reach.EXPECTED: Tone.DATA,
-    Reach.NO_HARM: Tone.DIM,  # No result is green, because a checkup can't show that a cluster is safe.
-    None: Tone.FAINT,
-}
 _MAX_WIDTH = 104
 _TITLE_WIDTH = 29
 _MIN_RESULT_WIDTH = 36
 _MIN_TABLE_HEIGHT = 6
 _MIN_DETAILS_HEIGHT = 4
 _ROOMY_DETAILS_HEIGHT = 7
+_CARDS_Y = 2
 _MAX_WRAPPED_LINES = 1_000
 
 
@@ -65,18 +61,22 @@ def draw_checkup(
     canvas = Canvas(*size, flat=flat)
     margin = max(1, (canvas.width - _MAX_WIDTH) // 2)
     width = canvas.width - 2 * margin
-    table = _build_table(checkup, selected, width)
     caveats = _wrap_all(((line, Tone.FAINT) for line in text.list_caveats(checkup).describe()), width)
-    top = _build_top(checkup, status, width, is_roomy=True)
-    is_roomy = len(top) + len(table) + 1 + _ROOMY_DETAILS_HEIGHT + 1 + len(caveats) <= canvas.height
-    if not is_roomy:
-        top = _build_top(checkup, status, width, is_roomy=False)
-    bottom = caveats if is_roomy else _wrap(hint, Tone.FAINT, width)
+    short_caveats = _wrap(hint, Tone.FAINT, width)
+    # The first arrangement that leaves room for the details is used.
+    for is_roomy, bottom in ((True, caveats), (True, short_caveats), (False, caveats), (False, short_caveats)):
+        has_cards = is_roomy and can_draw_cards(checkup, width)
+        top = _build_top(checkup, status, width, is_roomy=is_roomy, has_cards=has_cards)
+        table = _build_table(checkup, selected, width, is_roomy=is_roomy)
+        if len(top) + len(table) + _ROOMY_DETAILS_HEIGHT + len(bottom) <= canvas.height:
+            break
     if len(top) + _MIN_TABLE_HEIGHT + len(bottom) > canvas.height:  # The report has everything that is left out.
         top = _wrap(status or text.describe_headline(checkup), Tone.HEAD, width)
     free_height = canvas.height - len(top) - len(bottom)
     table = _scroll(table, selected, free_height)
 
+    if has_cards:
+        draw_cards(canvas, Region(margin, _CARDS_Y, width, CARD_HEIGHT), checkup, selected)
     for y, line in (*enumerate(top), *enumerate(bottom, canvas.height - len(bottom))):
         canvas.put_line(margin, y, line)
     for y, (line, row) in enumerate(table, len(top)):
@@ -111,13 +111,13 @@ def _flow(spans: Sequence[Span], width: int, separator: str = " ") -> list[Line]
 # The cluster and the changes that helped
 
 
-def _build_top(checkup: Checkup, status: str, width: int, *, is_roomy: bool) -> list[Line]:
+def _build_top(checkup: Checkup, status: str, width: int, *, is_roomy: bool, has_cards: bool) -> list[Line]:
     facts = [(fact, Tone.TEXT) for fact in list_facts(checkup.simulated_cluster)]
+    disks = [(disk, Tone.DIM) for disk in list_disks(checkup)]
     gap: list[Line] = [[]] if is_roomy else []
     return [
-        *gap,
         *_flow([("Checkup", Tone.HEAD), *facts], width, " · "),
-        *_flow([(disk, Tone.DIM) for disk in list_disks(checkup)], width, " · "),
+        *(gap * (1 + CARD_HEIGHT) if has_cards else _flow(disks, width, " · ")),
         *(_wrap(text.describe_differences(checkup), Tone.MEMBERSHIP, width) or [[]]),
         *(gap if checkup.previous_cluster else []),
         *_wrap(text.describe_headline(checkup), Tone.HEAD, width),
@@ -151,10 +151,12 @@ def _build_remedies(checkup: Checkup, status: str, width: int, *, is_roomy: bool
 # The table
 
 
-def _build_table(checkup: Checkup, selected: Row, width: int) -> list[_TableLine]:
-    table = []
+def _build_table(checkup: Checkup, selected: Row, width: int, *, is_roomy: bool) -> list[_TableLine]:
+    table: list[_TableLine] = []
     for reach, rows in groupby(checkup.rank_rows(), text.get_reach):
-        table.append(_TableLine([(text.REACH_HEADINGS[reach], _REACH_TONES[reach])]))
+        if table and is_roomy:
+            table.append(_TableLine([]))
+        table.append(_TableLine([(text.REACH_HEADINGS[reach], REACH_TONES[reach])]))
         for row in rows:
             table += (_TableLine(line, row) for line in _build_row(checkup, row, width, is_selected=row is selected))
     names = {row.situation.name for row in checkup.rows}
@@ -167,7 +169,7 @@ def _build_row(checkup: Checkup, row: Row, width: int, *, is_selected: bool) -> 
     title = [(f"▸ {row.situation.title}", Tone.HEAD) if is_selected else (f"  {row.situation.title}", Tone.TEXT)]
     result = text.describe_result(row)
     before = text.describe_previous_result(checkup, row)
-    tone = _choose_tone(row)
+    tone = Tone.TEXT if text.get_reach(row) is Reach.EXPECTED else choose_tone(row)
     if not before:
         spans = [(result, tone)]
     elif before == result:
@@ -177,13 +179,6 @@ def _build_row(checkup: Checkup, row: Row, width: int, *, is_selected: bool) -> 
     if width >= _TITLE_WIDTH + _MIN_RESULT_WIDTH:
         return join_columns([title], _flow(spans, width - _TITLE_WIDTH), _TITLE_WIDTH)
     return [title, *join_columns([], _flow(spans, width - 4), 4)]
-
-
-def _choose_tone(row: Row) -> Tone:
-    reach = text.get_reach(row)
-    if reach is Reach.SPREADS and row.worst is not None and row.worst.finding.harm < Harm.FENCED:
-        return Tone.TOKEN
-    return Tone.TEXT if reach is Reach.EXPECTED else _REACH_TONES[reach]
 
 
 def _scroll(table: list[_TableLine], selected: Row, height: int) -> list[_TableLine]:
@@ -222,8 +217,14 @@ def _iter_details(checkup: Checkup, row: Row, width: int) -> Iterator[list[Line]
     yield _wrap(text.describe_story(row), Tone.TEXT, width)
     for attempt in checkup.list_attempts(row):
         change = text.describe_change(checkup, attempt.change)
-        tone = Tone.SUCCESS if attempt.has_helped else Tone.DIM
+        tone = _choose_attempt_tone(attempt)
         yield _flow([(change, Tone.TEXT), (f"→ {text.describe_attempt(attempt)}", tone)], width)
     yield _wrap(text.describe_other_disks(row), Tone.DIM, width)
     if row.worst is not None:
         yield _wrap(row.worst.worst_run.summary, Tone.DIM, width)
+
+
+def _choose_attempt_tone(attempt: Attempt) -> Tone:
+    if not attempt.has_helped:
+        return Tone.DIM
+    return Tone.TOKEN if text.get_reach(attempt.after) is Reach.SPREADS else Tone.SUCCESS
