@@ -163,7 +163,7 @@ async def test_second_key_or_another_view_lists_all_faults() -> None:
         for keys, nodeid in ("xx", 3), ("xdisk", 3), ("3x", 3), ("1nxx", 1):
             await user.press(*keys)
             assert isinstance(user.app.screen, FaultMenu), keys
-            assert user.app.screen.nodeid == nodeid
+            assert user.app.screen.nodeids == (nodeid,)
             assert user.app.screen.query_one("Input").value == keys.rpartition("x")[2]
             await user.press("escape")
             assert user.app.screen is user.simulator

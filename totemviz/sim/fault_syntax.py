@@ -16,6 +16,8 @@ from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, Inte
 from totemviz.sim.interventions.base import QNETD
 
 _NODE_ID = re.compile(r"[0-9]{1,11}")
+_SINGLE_NODE_FIELDS = ("node", "source", "target")
+_SEVERAL_NODES_ADVICE = "Give the whole action once for each node."
 
 
 def split_words(text: str) -> list[str]:
@@ -24,6 +26,12 @@ def split_words(text: str) -> list[str]:
         return shlex.split(text)
     except ValueError:
         raise UserError("A quotation mark is missing. Add it at the end of the value.") from None
+
+
+def split_node_list(text: str) -> list[str]:
+    """Return the names in a list of nodes, such as `3,4`, `[3, 4]`, or `nodes C and D`."""
+    words = re.findall(r"[^\s,]+", text.strip("[]"))
+    return [word for word in words if word.lower() not in ("node", "nodes", "and")]
 
 
 def split_fault(text: str) -> tuple[type[Intervention], dict[str, object]]:
@@ -49,7 +57,8 @@ def split_fault(text: str) -> tuple[type[Intervention], dict[str, object]]:
 def add_field(fields: dict[str, object], name: str, value: object) -> None:
     """Add a field to those that the user has given so far, or raise `UserError` if it is already among them."""
     if name in fields:
-        raise UserError(f"The field {name!r} is repeated. Give each field only once.")
+        advice = _SEVERAL_NODES_ADVICE if name in _SINGLE_NODE_FIELDS else "Give each field only once."
+        raise UserError(f"The field {name!r} is repeated. {advice}")
     fields[name] = value
 
 
@@ -98,6 +107,8 @@ def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
             return by_label[label]
         if label in by_lowercase_label:
             return by_lowercase_label[label]
+    if len(split_node_list(text)) > 1:
+        raise UserError(f"“{node}” isn't a single node. Name only one node.")
     labels = ", ".join(info.label for info in nodes)
     raise UserError(f"There is no node “{node}”. Use a node ID, a host name, or one of these: {labels}.")
 
@@ -124,10 +135,12 @@ def _check_field_names(action_type: type[Intervention], names: Collection[str]) 
 
 def _convert_value(field: str, value: object, nodes: Collection[NodeInfo]) -> object:
     """Convert the forms of a value that a scenario file doesn't accept, such as the letter of a node."""
-    if field in ("node", "source", "target"):
+    if field in _SINGLE_NODE_FIELDS:
+        if len(split_node_list(str(value))) > 1:
+            raise UserError(f"The field {field!r} takes only one node. {_SEVERAL_NODES_ADVICE}")
         return _find_endpoint(str(value), nodes)
     if field == "nodes":
-        items = value if isinstance(value, list | tuple | range) else str(value).strip("[]").split(",")
+        items = value if isinstance(value, list | tuple | range) else split_node_list(str(value)) or [""]
         return [_find_endpoint(str(item).strip(), nodes) for item in items]
     if field.endswith("percent") and isinstance(value, str):
         return value.removesuffix("%")

@@ -54,6 +54,10 @@ class PaletteEntry(NamedTuple):
         text = f"{title} {self.description} {self.keywords}".lower()
         if not all(term in text for term in terms):
             return None
+        # In "reboot c d," the letters are nodes. They occur in almost any text, but the entry would ignore them.
+        has_several_letters = sum(len(term.strip(",")) == 1 for term in terms) > 1
+        if has_several_letters and " ".join(terms) not in text:
+            return None
         if title.split() == terms:
             return MatchQuality.WHOLE_TITLE
         if _has_words(title, terms):

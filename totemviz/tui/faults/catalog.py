@@ -7,6 +7,7 @@ Each entry builds an intervention. `catalog.toml` lists the entries. This module
 import re
 import tomllib
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -24,6 +25,7 @@ from totemviz.sim.fault_syntax import (
     find_nodeid,
     list_field_names,
     split_fault,
+    split_node_list,
     split_words,
 )
 from totemviz.sim.host.threads import COROSYNC
@@ -62,7 +64,7 @@ def parse_write_prompt(nodes: list[NodeInfo], node: str, path: str, content: str
 
 def _find_partition_side(text: str, nodes: list[NodeInfo]) -> list[int | str]:
     """Return the node IDs in an answer such as "nodes A and B", which can include the QNetd host."""
-    names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", text))
+    names = split_node_list(text)
     side: list[int | str] = [name if name == QNETD else find_nodeid(name, nodes) for name in names]
     if all(info.nodeid in side for info in nodes):
         raise UserError("A partition needs nodes on both sides. Remove at least one node from the list.")
@@ -77,6 +79,29 @@ def _insert_host_name(command: str, nodes: list[NodeInfo]) -> str:
     names = {info.nodeid: info.name for info in nodes}
     arguments, node = match.groups()
     return arguments + names[find_nodeid(node, nodes)]
+
+
+def parse_search(text: str, nodes: list[NodeInfo]) -> tuple[list[str], tuple[int, ...]]:
+    """Split a search such as "reboot pve3 and D" into its search terms and the sorted IDs of the nodes it names."""
+    words = text.lower().replace(",", " and ").split()
+    nodeids = {}
+    for word in words:
+        with suppress(UserError):
+            nodeids[word] = find_nodeid(word, nodes)
+    list_words = {*nodeids, "and"}
+
+    terms = []
+    named = set()
+    for previous, word, following in zip(["and", *words], words, [*words[1:], "and"], strict=False):
+        is_article = word == "a" and list_words.isdisjoint((previous, following))  # As in "run a backup."
+        starts_list = word in ("node", "nodes") and following in nodeids
+        if is_article or starts_list or word == "and":
+            continue
+        if word in nodeids:
+            named.add(nodeids[word])
+        else:
+            terms.append(word)
+    return terms, tuple(sorted(named))
 
 
 def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
@@ -118,6 +143,16 @@ class FaultMenuEntry(NamedTuple):
     def needs_node(self) -> bool:
         """Whether the user has to choose a node for this fault."""
         return "{node}" in self.label
+
+    @property
+    def asks_for_nodes(self) -> bool:
+        """Whether the prompt asks for a list of nodes."""
+        return "nodes" in self.asks
+
+    @property
+    def accepts_several_nodes(self) -> bool:
+        """Whether the user can name several nodes. A write or an HA command affects the cluster, wherever it runs."""
+        return self.asks_for_nodes or (self.needs_node and self.kind not in (None, WriteFile, do.RunHaManager))
 
     @property
     def search_text(self) -> str:

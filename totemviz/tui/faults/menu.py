@@ -15,11 +15,12 @@ from textual.reactive import var
 from textual.widgets import Input, Label, OptionList, Static
 
 from totemviz.errors import UserError
+from totemviz.formatting import join_with_and
 from totemviz.model.state.records.node import NodeSnapshot
 from totemviz.sentinels import ALL_NODES
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
-from totemviz.tui.faults.catalog import FaultMenuEntry, contains_search_terms
+from totemviz.tui.faults.catalog import FaultMenuEntry, contains_search_terms, parse_search
 from totemviz.tui.widgets.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
 
 
@@ -41,11 +42,11 @@ class NodeButton(Static):
 
 
 class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
-    """A dialog for choosing a fault and its node. Its result is one intervention for each affected node.
+    """A dialog for choosing a fault and its nodes. Its result is one intervention for each affected node.
 
     The result is empty if the user has chosen the form for writing a file.
 
-    Typing filters the list. A word that names a node, such as the "c" in "hang c", chooses that node.
+    Typing filters the list. Words that name nodes, as in "hang c" or "reboot pve3 pve4", choose those nodes.
 
     Args:
         heading: The title of the dialog.
@@ -59,8 +60,8 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
 
     AUTO_FOCUS = "Input"
 
-    nodeid = var(ALL_NODES, init=False)
-    """The node that the fault applies to."""
+    nodeids = var[tuple[int, ...]]((ALL_NODES,), init=False)
+    """The nodes that the fault applies to, or only `ALL_NODES`."""
 
     def __init__(
         self,
@@ -86,7 +87,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._labels = {node.info.nodeid: node.info.label for node in nodes}
         # The node that was chosen with the buttons or the arrow keys.
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
-        self._named_nodeid: int | None = None  # The node that the search text names, which overrides that choice.
+        self._named_nodeids: tuple[int, ...] = ()  # The nodes that the search text names, which override that choice.
         self._search = search
         self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
@@ -106,10 +107,10 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
     def on_mount(self) -> None:
         self._apply_search()
 
-    def watch_nodeid(self) -> None:
+    def watch_nodeids(self) -> None:
         for button in self.query(NodeButton):
-            button.set_class(button.nodeid == self.nodeid, "selected")
-            if button.nodeid == self.nodeid:
+            button.set_class(button.nodeid in self.nodeids, "selected")
+            if button.nodeid in self.nodeids:
                 button.scroll_visible(animate=False)
         self._fill_list(self._list.highlighted)
 
@@ -120,18 +121,13 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             self._apply_search()
 
     def _apply_search(self) -> None:
-        """Choose the node that the search text names, and list the faults that contain all other words."""
-        names = {
-            name.lower(): node.info.nodeid for node in self._cluster_nodes for name in (node.info.label, node.info.name)
-        }
-        words = self._search.lower().strip().replace(" a ", " ").split()  # In "run a backup," the article isn't node A.
-        terms = [word for word in words if word not in names]
+        """Choose the nodes that the search text names, and list the faults that contain all other words."""
+        terms, named_nodeids = parse_search(self._search, [node.info for node in self._cluster_nodes])
         self._filter_items(terms)
-        named_nodeid = next((names[word] for word in reversed(words) if word in names), None)
-        # If the text still names the same node, keep any selection that the user has since made with the buttons.
-        if named_nodeid is None or named_nodeid != self._named_nodeid:
-            self.nodeid = named_nodeid or self._chosen_nodeid
-            self._named_nodeid = named_nodeid
+        # If the text still names the same nodes, keep any selection that the user has since made with the buttons.
+        if not named_nodeids or named_nodeids != self._named_nodeids:
+            self.nodeids = named_nodeids or (self._chosen_nodeid,)
+            self._named_nodeids = named_nodeids
         self._fill_list(self._find_matching_label(terms))
 
     def _filter_items(self, terms: list[str]) -> None:
@@ -161,15 +157,20 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             self._list.action_first()
 
     def _format_label(self, fault: FaultMenuEntry) -> str:
-        return fault.label.replace("{node}", self._labels.get(self.nodeid, "every node"))
+        return fault.label.replace("{node}", join_with_and(self._list_chosen_labels()))
+
+    def _list_chosen_labels(self) -> list[str]:
+        return [self._labels.get(nodeid, "every node") for nodeid in self.nodeids]
 
     @on(NodeButton.Pressed)
     def choose_node(self, event: NodeButton.Pressed) -> None:
-        self.nodeid = self._chosen_nodeid = event.nodeid
+        self._chosen_nodeid = event.nodeid
+        self.nodeids = (event.nodeid,)
 
     def action_cycle_node(self, step: int) -> None:
         nodeids = [*self._labels, ALL_NODES]
-        self.nodeid = self._chosen_nodeid = nodeids[(nodeids.index(self.nodeid) + step) % len(nodeids)]
+        self._chosen_nodeid = nodeids[(nodeids.index(self.nodeids[-1]) + step) % len(nodeids)]
+        self.nodeids = (self._chosen_nodeid,)
 
     def action_move(self, rows: int) -> None:
         for _ in range(abs(rows)):
@@ -188,40 +189,58 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         fault = self._items[event.option_index].value if event.option_index < len(self._items) else None
         if fault is None or not self.is_active:
             return
-        is_offline = any(node.is_powered_off for node in self._cluster_nodes if node.info.nodeid == self.nodeid)
-        needs_running_node = fault.needs_node and fault.kind is not None and fault.kind.needs_power
-        if is_offline and needs_running_node:
-            self.show_error(f"{self._labels[self.nodeid]} is offline. Start it first, or choose another node.")
+        if refusal := self._explain_unsuitable_nodes(fault):
+            self.show_error(refusal)
             return
         if fault.has_form:
             self.dismiss(())
             return
         if not fault.prompt:
-            self.dismiss(self._build_interventions(fault, ""))
+            try:
+                self.dismiss(self._build_interventions(fault, ""))
+            except UserError as error:
+                self.show_error(str(error))
             return
         action_list = "`totemviz run --actions`" if self._has_shell else "The manual"
         label = fault.prompt.format(disks=", ".join(DISK_PROFILES), action_list=action_list)
-        field = PromptField(label, fault.suggest_parameters(list(self._labels.values())))
+        if fault.asks_for_nodes and self.nodeids == self._named_nodeids:
+            field = PromptField(label, " ".join(self._list_chosen_labels()))
+        else:
+            field = PromptField(label, fault.suggest_parameters(list(self._labels.values())))
         prompt = PromptDialog(self._format_label(fault), [field], partial(self._build_interventions, fault), "apply")
         self.query_one(".box").visible = False
         self.app.push_screen(prompt, self._finish_prompt)
+
+    def _explain_unsuitable_nodes(self, fault: FaultMenuEntry) -> str:
+        """Return why a fault can't be applied to the chosen nodes, whatever its parameters are, or ""."""
+        if len(self.nodeids) > 1 and not fault.accepts_several_nodes:
+            return "This action can't be applied to several nodes. Remove them from the search."
+        needs_running_node = fault.needs_node and fault.kind is not None and fault.kind.needs_power
+        for node in self._cluster_nodes:
+            if needs_running_node and node.is_powered_off and node.info.nodeid in self.nodeids:
+                return f"{node.info.label} is offline. Start it first, or choose another node."
+        return ""
 
     def _finish_prompt(self, interventions: tuple[Intervention, ...] | None) -> None:
         self.dismiss(interventions)
 
     def _build_interventions(self, fault: FaultMenuEntry, text: str) -> tuple[Intervention, ...]:
-        """Build the intervention for the chosen node, or for all nodes on which it is possible.
+        """Build the intervention for each chosen node. For `ALL_NODES`, skip the nodes on which it is impossible.
 
         Raises:
-            UserError: The text is invalid, or the intervention isn't possible on any node.
+            UserError: The text is invalid, or the intervention is impossible on one of several named nodes, or on all.
         """
-        if self.nodeid != ALL_NODES:
-            nodeids = [self.nodeid]
-        elif fault.needs_node:
-            nodeids = [*self._labels]
-        else:  # The fault ignores its node, so it must be applied only once.
+        if not fault.needs_node:  # The fault ignores its node, so it must be applied only once.
             nodeids = [self._cluster_nodes[0].info.nodeid]
+        else:
+            nodeids = [*self._labels] if ALL_NODES in self.nodeids else [*self.nodeids]
         candidates = [fault.build_intervention(nodeid, text, self._cluster_nodes) for nodeid in nodeids]
+        if fault.needs_node and len(self.nodeids) > 1:
+            if len(set(candidates)) == 1:  # The text has a node of its own.
+                raise UserError(f"The nodes are already chosen. Remove “{fault.node_field}=” and its value.")
+            for label, candidate in zip(self._list_chosen_labels(), candidates, strict=True):
+                if objection := self._find_objection(candidate):
+                    raise UserError(f"{label}: {objection}")
         possible = [intervention for intervention in candidates if not self._find_objection(intervention)]
         if fault.prompt and not possible:
             raise UserError(self._find_objection(candidates[0]))
