@@ -1,6 +1,7 @@
 """Switches a simulation to a branch without one of its interventions, or without any, and back again."""
 
 from collections.abc import Sequence
+from itertools import takewhile
 
 import msgspec
 
@@ -36,7 +37,8 @@ def undo_job(session: Simulation) -> Job[str]:
         session.switch_branch(branch.parent)
     else:
         index = session.world.applied.index(target)
-        yield from _fork_without_job(session, index, _list_unplanned_after(session, index))
+        others = [*_list_rest_of_action(session, index), *_list_unplanned_after(session, index)]
+        yield from _fork_without_job(session, index, others)
         if session.world.now_ns < target.at:
             session.world.run_until(int(target.at))
     session.branch_tree.redo_stack.append((branch, moment))
@@ -98,6 +100,12 @@ def what_if_job(session: Simulation, event_id: int) -> Job[Branch]:
     session.branch_tree.redo_stack.append((original, moment))
     session.seek(session.timeline.position_at(moment.time_ns), moment.time_ns)
     return branch
+
+
+def _list_rest_of_action(session: Simulation, index: int) -> list[int]:
+    """Return the indexes in `to_scenario()` of the interventions that form one action with the one at `index`."""
+    interventions = session.to_scenario().interventions
+    return list(takewhile(lambda number: interventions[number].with_previous, range(index + 1, len(interventions))))
 
 
 def _list_unplanned_after(session: Simulation, index: int) -> list[int]:

@@ -4,7 +4,7 @@ The Timeline view draws the states of both runs, and the Sequence view draws the
 """
 
 from collections import Counter
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
@@ -15,7 +15,8 @@ from totemviz.jobs import Job
 from totemviz.model.analysis.history import History
 from totemviz.model.narration.event_text import describe_intervention
 from totemviz.model.steps.step import is_normal_operation
-from totemviz.session.settling import find_faults_end_ns
+from totemviz.session.settling import find_faults_end_ns, is_settled
+from totemviz.session.simulation import Simulation
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import NeededInterventionError, Scenario
 from totemviz.sim.status.routine_writes import RoutineWriteReporter
@@ -25,10 +26,13 @@ from totemviz.units import MS, SECOND
 if TYPE_CHECKING:
     from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.session.branches import Branch
-    from totemviz.session.simulation import Simulation
+    from totemviz.sim.interventions import AnyIntervention
 
 _PACKET_STATES = (State.TOKEN_LOST, State.TOKEN_LATE, State.TOKEN_HELD, State.MESSAGE_LOST)
 """The problems that concern only single packets."""
+
+LOOKAHEAD_NS = 300 * SECOND
+"""How far a comparison run is simulated in advance, to keep up with the session or to reach its own outcome."""
 
 
 class ComparisonRun:
@@ -76,6 +80,23 @@ class ComparisonRun:
         spans = (span for span in self.history.spans if span.is_problem and span.state not in _PACKET_STATES)
         notable = (span for span in spans if span.is_notable(self.history.end_ns))
         return Counter((span.key, span.state, span.start_ns // SECOND) for span in notable)
+
+
+class SettlingRun(ComparisonRun):
+    """A comparison run that continues to its own outcome, which can come long after that of the session."""
+
+    def __init__(self, scenario: Scenario, conf: CorosyncConf, label: str, offset_ns: int) -> None:
+        super().__init__(scenario, conf, label, offset_ns)
+        self._simulation = Simulation(scenario, conf)
+        self.continue_from(self._simulation.branch)
+
+    def advance_job(self, session_ns: int) -> Job[None]:
+        yield from super().advance_job(session_ns)
+        for until_ns in range(self.world.now_ns - self.offset_ns + SECOND, session_ns + LOOKAHEAD_NS, SECOND):
+            self._simulation.seek_to_simulated_end()
+            if is_settled(self._simulation):
+                return
+            yield from super().advance_job(until_ns)
 
 
 def compare_with_other_model(scenario: Scenario, conf: CorosyncConf) -> ComparisonRun:
@@ -154,12 +175,19 @@ def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int)
         fault_ns: The time of the fault, relative to the start of the recording. The scenario's first fault is shown at
             this time.
     """
-    faults = [action for action in scenario.interventions if not is_normal_operation(action.to_event_body())]
-    first_ns = min((int(action.at) for action in faults or scenario.interventions), default=0)
-    run = ComparisonRun(scenario, conf, offset_ns=first_ns - fault_ns)
+    run = ComparisonRun(scenario, conf, offset_ns=find_first_fault_ns(scenario.interventions) - fault_ns)
     # The reporter registers itself with the run, which then reports writes the same way that a capture does.
-    RoutineWriteReporter(run.world.statuses, reports_successes=not faults)
+    RoutineWriteReporter(run.world.statuses, reports_successes=not _list_faults(scenario.interventions))
     return run
+
+
+def _list_faults(actions: Sequence[AnyIntervention]) -> list[AnyIntervention]:
+    return [action for action in actions if not is_normal_operation(action.to_event_body())]
+
+
+def find_first_fault_ns(actions: Sequence[AnyIntervention]) -> int:
+    """Return the time of the first fault, or else that of the first action, such as a write, or else 0."""
+    return min((int(action.at) for action in _list_faults(actions) or actions), default=0)
 
 
 def have_different_faults(first: Scenario, second: Scenario) -> bool:

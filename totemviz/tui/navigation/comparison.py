@@ -27,7 +27,6 @@ from totemviz.tui.widgets.footer import HIGH_PRIORITY, RAISED_PRIORITY, KeyHint
 from totemviz.tui.workspace.notices import NOTICE_MARGIN
 from totemviz.tui.workspace.open_things import OpenThing
 from totemviz.tui.workspace.playback import FRAME_BUDGET_S
-from totemviz.units import SECOND
 from totemviz.views.names import Page
 from totemviz.views.timeline.scene import DisplayedRun, KnownFault
 
@@ -39,9 +38,6 @@ PAUSED_BUDGET_S = 0.15
 """The time for which the comparison run is simulated between two frames while playback is paused."""
 
 MODEL_CONTRAST = "The models differ in how they treat a slow disk."
-
-LOOKAHEAD_NS = 300 * SECOND
-"""How far beyond the cursor the comparison run is simulated, if the session is known that far."""
 
 _ENDED_NOTICE = "The comparison has ended."
 
@@ -116,7 +112,7 @@ class ComparisonController:
         """Pause playback, and open a menu of runs to compare the session with."""
         compare_with = partial(self._compare_with, wants_packets=self._stage.page is Page.SEQUENCE)
         self.workspace.playback.pause()
-        menu = MenuDialog("Compare this run with", list_menu_items(self.workspace.session), {"enter": "compare"})
+        menu = MenuDialog("Compare this run with", list_menu_items(self.workspace), {"enter": "compare"})
         self.workspace.show_dialog(menu, lambda choice: compare_with(choice.value))
 
     def compare_with_branch(self, branch: Branch, notice: str) -> None:
@@ -125,7 +121,7 @@ class ComparisonController:
 
     def _find_next_option(self) -> ComparisonOption | None:
         """Return the option after the one that is shown, or the first if none is. Return None if there is no more."""
-        options = list_options(self.workspace.session)
+        options = list_options(self.workspace)
         if self.option is not None:
             identifiers = [option.identifier for option in options]
             shown = self.option.identifier
@@ -138,8 +134,7 @@ class ComparisonController:
 
         workspace = self.workspace
         stage = self._stage
-        # The packets of a recording differ from those of any simulation by chance.
-        other = option.create() if workspace.session.can_intervene and workspace.guiding_lesson is None else None
+        other = option.create() if self._can_compare_packets(option) else None
 
         def show(packets: PacketComparison | None) -> None:
             if packets is None or other is None:
@@ -160,6 +155,11 @@ class ComparisonController:
             workspace.run_job(
                 compare_job(workspace.simulation, other, always=wants_packets), show, "Comparing the runs"
             )
+
+    def _can_compare_packets(self, option: ComparisonOption) -> bool:
+        # The packets of a recording differ from those of any simulation by chance.
+        is_free_simulation = self.workspace.session.can_intervene and self.workspace.guiding_lesson is None
+        return is_free_simulation and option.has_same_cluster
 
     # The packets, in the Sequence view
 
@@ -236,7 +236,7 @@ class ComparisonController:
         if self._comparison is None:
             return True
         session_end_ns = max(session.now_ns, session.cursor_time_ns)
-        until_ns = min(session_end_ns, session.cursor_time_ns + LOOKAHEAD_NS)
+        until_ns = min(session_end_ns, session.cursor_time_ns + compare.LOOKAHEAD_NS)
         budget_s = FRAME_BUDGET_S if self.workspace.playback.is_moving else PAUSED_BUDGET_S
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
 
@@ -272,7 +272,7 @@ class ComparisonController:
         of its fault. For any other session, no comparison starts.
         """
         session = self.workspace.session
-        options = [create_model_option(session)] if isinstance(session, Simulation) else list_options(session)
+        options = [create_model_option(session)] if isinstance(session, Simulation) else list_options(self.workspace)
         self._open_timelines(options[0] if visible and options else None)
 
     def set_run(self, comparison: compare.ComparisonRun) -> None:
@@ -294,7 +294,7 @@ class ComparisonController:
         hint = ""
         if workspace.session.is_demo_unfinished and not workspace.playback.is_moving:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
-        elif workspace.session.can_intervene and workspace.guiding_lesson is None and not workspace.suggested_model:
+        elif self._can_compare_packets(option) and not workspace.suggested_model:
             view_key, compare_key = map(workspace.keymap.describe, ("view.sequence", "compare.next"))
             hint = f" For the packets, press {view_key} and then {compare_key}."
             if is_other_model and not workspace.simulation.has_disk_fault:

@@ -1,12 +1,12 @@
 """The runs that a session can be compared with.
 
 A comparison run is a simulation that shares the session's time axis. It can be another branch, the run without an
-action, or the run in the other host model.
+action, the run in the other host model, or the run before a change of the cluster.
 """
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from totemviz.session.branches import Branch
 from totemviz.session.runs import comparison_runs as compare
@@ -14,7 +14,15 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.widgets.dialogs import MenuItem
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.drawing.text import choose_label
 from totemviz.views.timeline.scene import KnownFault
+
+if TYPE_CHECKING:
+    from totemviz.session.cluster_change import ClusterChange
+
+_TITLE_RESERVE = 40
+"""The columns of a run's title that its host model and its outcome need."""
 
 
 class ComparisonOption(NamedTuple):
@@ -25,12 +33,14 @@ class ComparisonOption(NamedTuple):
         create: Returns the comparison run, or None if the option no longer applies.
         fault: The fault of an example recording, or None.
         key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
+        has_same_cluster: Whether both runs have the same cluster. Otherwise, their packets can't be compared.
     """
 
     title: str
     create: Callable[[], compare.ComparisonRun | None]
     fault: KnownFault | None = None
     key: str = ""
+    has_same_cluster: bool = True
 
     @property
     def identifier(self) -> str:
@@ -42,8 +52,9 @@ class ComparisonOption(NamedTuple):
         return self.title[0].lower() + self.title[1:]
 
 
-def list_options(session: Session) -> list[ComparisonOption]:
+def list_options(workspace: Workspace) -> list[ComparisonOption]:
     """Return the comparisons that need no further input, from the most to the least useful."""
+    session = workspace.session
     if not isinstance(session, Simulation):
         return _list_example_options(session)
     other_model = create_model_option(session)
@@ -53,7 +64,23 @@ def list_options(session: Session) -> list[ComparisonOption]:
     options += _list_omissions(session)
     options += (create_branch_option(session, branch) for branch in branches)
     # The host models differ only in how they treat a slow disk.
-    return [other_model, *options] if session.has_disk_fault else [*options, other_model]
+    options = [other_model, *options] if session.has_disk_fault else [*options, other_model]
+    if workspace.cluster_change is None:
+        return options
+    before = _create_before_option(workspace.cluster_change, workspace.screen.size.width)
+    return [before, *options] if workspace.is_repeating else [*options, before]
+
+
+def _create_before_option(change: ClusterChange, width: int) -> ComparisonOption:
+    """Return the option for the run before a change, which names as many differences as `width` columns allow."""
+    first, *others = change.differences
+    wordings = [f"“{'; '.join(change.differences)}”"]
+    if others:
+        wordings.append(f"“{first}” and {len(others)} more")
+    label = f"Before {choose_label(wordings, width - _TITLE_RESERVE - len('Before ')) or 'the change'}"
+    title = f"The run before {choose_label(wordings, width) or wordings[-1]}"
+    create = partial(compare.SettlingRun, change.before, change.before_conf, label, -change.delay_ns)
+    return ComparisonOption(title, create, key="before", has_same_cluster=False)
 
 
 def create_model_option(session: Simulation) -> ComparisonOption:
@@ -93,11 +120,12 @@ def _list_example_options(session: Session) -> list[ComparisonOption]:
     return [ComparisonOption(title, create, fault)]
 
 
-def list_menu_items(session: Session) -> list[MenuItem[Any]]:
+def list_menu_items(workspace: Workspace) -> list[MenuItem[Any]]:
     """Return the options as the items of a menu. For a recording, the menu also has all demo scenarios."""
     from totemviz.examples.demos import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
 
-    items: list[MenuItem[Any]] = [MenuItem(option, option.title) for option in list_options(session)]
+    session = workspace.session
+    items: list[MenuItem[Any]] = [MenuItem(option, option.title) for option in list_options(workspace)]
     if not isinstance(session, Simulation):
         items.append(MenuItem(None, "Demos (the fault starts at the cursor)"))
         for scenario, conf in map(load_scenario, list_demo_paths()):
