@@ -294,6 +294,9 @@ class ComparisonController:
         hint = ""
         if workspace.session.is_demo_unfinished and not workspace.playback.is_moving:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
+        elif not option.has_same_cluster and workspace.state.experiment is not None:
+            # Only the other run has reached its outcome, so the change might seem to have prevented all harm.
+            remark = f"Press {workspace.keymap.describe('play')} to finish the upper run."
         elif self._can_compare_packets(option) and not workspace.suggested_model:
             view_key, compare_key = map(workspace.keymap.describe, ("view.sequence", "compare.next"))
             hint = f" For the packets, press {view_key} and then {compare_key}."

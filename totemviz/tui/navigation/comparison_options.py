@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 _TITLE_RESERVE = 40
 """The columns of a run's title that its host model and its outcome need."""
 
+_NOTICE_RESERVE = 20
+"""The columns that the rest of the notice needs beyond one full line."""
+
 
 class ComparisonOption(NamedTuple):
     """A menu option for a run that the session can be compared with.
@@ -78,7 +81,7 @@ def _create_before_option(change: ClusterChange, width: int) -> ComparisonOption
     if others:
         wordings.append(f"“{first}” and {len(others)} more")
     label = f"Before {choose_label(wordings, width - _TITLE_RESERVE - len('Before ')) or 'the change'}"
-    title = f"The run before {choose_label(wordings, width) or wordings[-1]}"
+    title = f"The run before {choose_label(wordings, width - _NOTICE_RESERVE) or wordings[-1]}"
     create = partial(compare.SettlingRun, change.before, change.before_conf, label, -change.delay_ns)
     return ComparisonOption(title, create, key="before", has_same_cluster=False)
 
