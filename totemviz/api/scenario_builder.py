@@ -251,10 +251,7 @@ def _configure_ha(scenario: Scenario, conf: CorosyncConf, options: ClusterOption
     if scenario.start.database_compressed:
         option = f"{options.prefix}ha"
         raise UserError(f"{option} can't add guests to a scenario that starts from a config.db. Remove {option}.")
-    one_guest_per_node = HaSpec(nodes=tuple(node.nodeid for node in conf.nodes))
-    guests = scenario.ha.get_placement(conf) or one_guest_per_node.get_placement(conf)
-    # Listing the guests by name distinguishes this from a bare --conf, for which the UI would ask about HA.
-    return replace(scenario, ha=replace(scenario.ha, nodes=(), guests=guests, managed=True))
+    return scenario.with_ha(conf)
 
 
 def _configure_disks(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> dict[str, str]:

@@ -9,8 +9,9 @@ from totemviz.formatting import format_count
 from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import name_nodes
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.sim.conf_edits import VOTE_COUNT_KEYS
 from totemviz.sim.scenario import DEFAULT_STOP_AFTER, Scenario, build_cluster_conf, embed_conf
-from totemviz.sim.storage.disk_profiles import DISK_PROFILES
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES, DiskProfile
 
 
 def extract_cluster(scenario: Scenario, conf: CorosyncConf) -> Scenario:
@@ -26,8 +27,13 @@ def list_facts(cluster: Scenario) -> list[str]:
         "HA" if cluster.has_ha(conf) else "no HA",
         format_count(len(conf.links), "link"),
         "no QDevice" if conf.quorum.device is None else "QDevice",
-        f"token timeout {conf.totem.token_ms / 1000:g} s",
+        f"token timeout {format_token_timeout(conf)}",
     ]
+
+
+def format_token_timeout(conf: CorosyncConf) -> str:
+    """Return the effective token timeout without rounding it, such as `3.125 s`."""
+    return f"{conf.totem.token_ms / 1000:.10g} s"
 
 
 def describe_disks(cluster: Scenario) -> dict[str, str]:
@@ -36,21 +42,21 @@ def describe_disks(cluster: Scenario) -> dict[str, str]:
 
 
 def _describe_disk(cluster: Scenario, nodeid: int) -> str:
-    disk = cluster.get_disk_profile(nodeid)
-    disk_type, separator, figures = disk.name.partition(" at ")
-    if disk.name in DISK_PROFILES:
-        title = disk.short_title
-    elif separator:
-        title = f"{DISK_PROFILES[disk_type].short_title} at {figures}"
-    else:
-        title = disk.name
-    return f"{title}, {cluster.get_filesystem(nodeid).label}"
+    return f"{name_disk(cluster.get_disk_profile(nodeid))}, {cluster.get_filesystem(nodeid).label}"
+
+
+def name_disk(disk: DiskProfile) -> str:
+    """Return a disk's type and the figures that the user gave, such as `SD card at 45 fsyncs/s`."""
+    if not disk.disk_type:
+        return disk.name
+    return DISK_PROFILES[disk.disk_type].short_title + disk.name.removeprefix(disk.disk_type)
 
 
 def list_changes(before: Scenario, after: Scenario) -> list[str]:
     """Return a phrase for each setting of the cluster dialog that differs, such as `1 link → 2 links`."""
     facts = zip(_list_compared_facts(before), _list_compared_facts(after), strict=True)
     changes = [f"{old} → {new}" for old, new in facts if old != new]
+    changes += _list_hidden_changes(build_cluster_conf(before), build_cluster_conf(after))
     old_disks, new_disks = describe_disks(before), describe_disks(after)
     disk_changes = {
         name: f"{old_disks[name]} → {disk}" if name in old_disks else f"new, with {disk}"
@@ -65,3 +71,18 @@ def list_changes(before: Scenario, after: Scenario) -> list[str]:
 def _list_compared_facts(cluster: Scenario) -> list[str]:
     coefficient_ms = build_cluster_conf(cluster).totem.token_coefficient_ms
     return [*list_facts(cluster), f"token coefficient {coefficient_ms} ms"]
+
+
+def _list_hidden_changes(old: CorosyncConf, new: CorosyncConf) -> list[str]:
+    """Return a phrase for each change that `edit_cluster` can make to a corosync.conf, but that no fact shows."""
+    changes = []
+    if old.totem.token_base_ms != new.totem.token_base_ms and old.totem.token_ms == new.totem.token_ms:
+        changes.append(f"totem.token {old.totem.token_base_ms} ms → {new.totem.token_base_ms} ms")
+    has_qdevice = old.quorum.device is not None and new.quorum.device is not None
+    if has_qdevice and old.quorum.device_algorithm != new.quorum.device_algorithm:
+        changes.append(f"QDevice algorithm {old.quorum.device_algorithm} → {new.quorum.device_algorithm}")
+    for key in VOTE_COUNT_KEYS:
+        section, name = key.split(".")
+        if old.tree.get_effective_entry(section, name) and not new.tree.get_effective_entry(section, name):
+            changes.append(f"{key} removed")
+    return changes

@@ -1,7 +1,7 @@
 """Edits to a corosync.conf, either as text or as a parsed configuration."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
@@ -18,6 +18,9 @@ EDITABLE_KEY_PATTERN = re.compile(
 
 MAX_LINKS = 8
 """The most links that knet supports (`totem.h: INTERFACE_MAX`)."""
+
+VOTE_COUNT_KEYS = ("quorum.two_node", "quorum.expected_votes")
+"""The keys that are correct for only one number of votes. Without them, corosync counts the votes itself."""
 
 _VERSION_KEY = "config_version"
 
@@ -59,6 +62,18 @@ def copy_with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncCon
     return _copy_with_tree(conf, conf.tree.with_value(f"totem.{key}", str(value)))
 
 
+def copy_without_keys(conf: CorosyncConf, keys: Iterable[str]) -> CorosyncConf:
+    """Return `conf` without these dotted keys or sections. Raises `ConfError` if the result is invalid."""
+    return _copy_with_values(conf, dict.fromkeys(keys, ""))
+
+
+def _copy_with_values(conf: CorosyncConf, values: dict[str, str]) -> CorosyncConf:
+    tree = conf.tree
+    for key, value in values.items():
+        tree = tree.with_value(key, value)
+    return _copy_with_tree(conf, tree)
+
+
 def _copy_with_tree(conf: CorosyncConf, tree: ConfSection) -> CorosyncConf:
     return copy_quirks(conf, parse(format_tree(tree, sort_nodes=False), conf.path))
 
@@ -70,7 +85,7 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     """
     if any(node.nodeid == nodeid for node in conf.nodes):
         return conf
-    values = {"name": f"pve{nodeid}", "nodeid": str(nodeid), "quorum_votes": "1"}
+    values = {"name": _make_name(nodeid), "nodeid": str(nodeid), "quorum_votes": "1"}
     for link in conf.links:
         values[f"ring{link}_addr"] = _make_address(conf, link, nodeid)
     entries = tuple(ConfEntry(key, value, NO_LINE) for key, value in values.items())
@@ -85,6 +100,47 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
 def _make_address(conf: CorosyncConf, link: int, host_number: int) -> str:
     is_ipv6 = any(":" in address for node in conf.nodes for address in node.addresses)
     return f"fd77:{link}::{host_number:x}" if is_ipv6 else f"10.77.{link}.{host_number}"
+
+
+def _make_name(nodeid: int) -> str:
+    return f"pve{nodeid}"
+
+
+def list_node_names(conf: CorosyncConf, count: int) -> dict[int, str]:
+    """Return the name of each node by its ID, as they are after `copy_with_node_count`."""
+    names = {node.nodeid: node.name for node in conf.nodes[:count]}
+    nodeid = max(names)
+    while len(names) < count:
+        nodeid += 1
+        if _make_name(nodeid) not in names.values():
+            names[nodeid] = _make_name(nodeid)
+    return names
+
+
+def copy_with_node_count(conf: CorosyncConf, count: int) -> CorosyncConf:
+    """Return `conf` with nodes added or removed at the end. Raises `ConfError` if the result is invalid.
+
+    If the count changes between even and odd, a QDevice gets the algorithm that `copy_with_qdevice` would choose.
+    """
+    old_count = len(conf.nodes)
+    if count < old_count:
+        conf = copy_without_keys(conf, (f"nodelist.node.{index}" for index in reversed(range(count, old_count))))
+    for nodeid in list_node_names(conf, count):
+        conf = copy_with_node(conf, nodeid)
+    if conf.quorum.device is not None and count % 2 != old_count % 2:
+        conf = _copy_with_values(conf, _choose_qdevice_algorithm(count))
+    return conf
+
+
+def copy_without_link(conf: CorosyncConf, link: int) -> CorosyncConf:
+    """Return `conf` without the addresses and the `interface` sections of a link, which must not be its only one."""
+
+    def remove_link(section: ConfSection) -> ConfSection:
+        kept = [child for child in section.sections if child.name != "interface" or child.get_int("linknumber") != link]
+        section = msgspec.structs.replace(section, sections=tuple(map(remove_link, kept)))
+        return section.with_value(f"ring{link}_addr", "")
+
+    return _copy_with_tree(conf, remove_link(conf.tree))
 
 
 def copy_with_links(conf: CorosyncConf, count: int) -> CorosyncConf:
@@ -110,22 +166,19 @@ def copy_with_links(conf: CorosyncConf, count: int) -> CorosyncConf:
 def copy_with_qdevice(conf: CorosyncConf) -> CorosyncConf:
     """Return `conf` with the QDevice that `pvecm qdevice setup` would add, unless it already has a QDevice.
 
-    The algorithm is ffsplit for an even number of nodes, and lms for an odd number (`pvecm.pm: setup_qdevice`).
-
     Raises:
         ConfError: The result is invalid.
     """
     if conf.quorum.device is not None:
         return conf
-    settings = {"model": "net", "net.host": "10.77.0.254", "net.tls": "on"}
-    if len(conf.nodes) % 2 == 0:
-        settings |= {"net.algorithm": "ffsplit", "votes": "1"}
-    else:
-        settings["net.algorithm"] = "lms"
-    tree = conf.tree
-    for key, value in settings.items():
-        tree = tree.with_value(f"quorum.device.{key}", value)
-    return _copy_with_tree(conf, tree)
+    settings = {"quorum.device.model": "net", "quorum.device.net.host": "10.77.0.254", "quorum.device.net.tls": "on"}
+    return _copy_with_values(conf, settings | _choose_qdevice_algorithm(len(conf.nodes)))
+
+
+def _choose_qdevice_algorithm(node_count: int) -> dict[str, str]:
+    """Return the keys for ffsplit if the number of nodes is even, or else for lms (`pvecm.pm: setup_qdevice`)."""
+    algorithm, votes = ("ffsplit", "1") if node_count % 2 == 0 else ("lms", "")
+    return {"quorum.device.net.algorithm": algorithm, "quorum.device.votes": votes}
 
 
 def edit_conf_text(text: str, key: str, value: str, *, increment_version: bool) -> str:

@@ -60,6 +60,18 @@ class DiskProfile(msgspec.Struct, frozen=True):
     is_speed_guessed: bool = False
 
     @property
+    def disk_type(self) -> str:
+        """The name of the predefined profile that the user chose, or "" if the user gave only figures."""
+        name, _, _ = self.name.partition(" at ")
+        return name if name in DISK_PROFILES else ""
+
+    @property
+    def given_speed(self) -> str:
+        """The write speed that the user gave, such as `9.5 MB/s`, or ""."""
+        _, _, speed = self.name.partition(" and ")
+        return speed
+
+    @property
     def write_speed(self) -> str:
         """The transfer rate in MB/s for display, without the unit."""
         return f"{self.transfer_mb_per_second:,.7g}"
@@ -143,8 +155,10 @@ def get_profile(name: str) -> DiskProfile:
     return _create_profile(_parse_rate(match["rate"]), match["disk_type"] or "", mb_per_second)
 
 
-def parse_pveperf(text: str, write_speed: str) -> DiskProfile:
+def parse_pveperf(text: str, write_speed: str | None, disk_type: str = "") -> DiskProfile:
     """Return the profile for the output of `pveperf`, or only its FSYNCS/SECOND figure, and a speed from `dd`.
+
+    If `write_speed` is None, the speed is that of `disk_type`. If that is "" too, the speed is guessed.
 
     Raises:
         ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.
@@ -152,7 +166,7 @@ def parse_pveperf(text: str, write_speed: str) -> DiskProfile:
     rates = _PVEPERF_RATE.findall(text) or [text.strip()]
     if len(rates) > 1:
         raise ValueError("there are several fsync rates. Paste the output of only one run of pveperf")
-    return _create_profile(_parse_rate(rates[0]), "", _parse_speed(write_speed))
+    return _create_profile(_parse_rate(rates[0]), disk_type, None if write_speed is None else _parse_speed(write_speed))
 
 
 def _parse_rate(text: str) -> int:
