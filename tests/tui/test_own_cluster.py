@@ -40,7 +40,7 @@ def skip_every_wait(monkeypatch: pytest.MonkeyPatch) -> None:
 async def start_homelab(user: User) -> None:
     await user.click_text("my cluster")
     await user.press("down", "down", "down", "right")  # The redundant link
-    await user.press("down", "down", "tab", "right")  # ZFS on all nodes
+    await user.press("down", "down", "down", "tab", "right")  # ZFS on all nodes
     await user.press("down", "down", "down", "right")  # ext4 on the third node
     await user.press("shift+tab", "left", "left", "left", "enter")  # Its USB stick
     await user.wait_until(lambda: user.app.screen is user.simulator)

@@ -67,7 +67,7 @@ TOTEM_KEYS = msgspec.convert(
 class TokenCoefficients(NamedTuple):
     """The two defaults for `token_coefficient`: the built-in `corosync` value and the value that `pvecm create` writes.
 
-    `pvecm create` has set the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`).
+    `pvecm create` has set the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`), which is in Proxmox VE 9.2.
     """
 
     corosync: int

@@ -33,7 +33,7 @@ class ChoiceField(Widget, can_focus=True):
         Binding("right,space", "cycle(1)", "Next choice", show=False),
     ]
 
-    value = reactive("", init=False)
+    value = reactive("", init=False, layout=True)
 
     @dataclass
     class Changed(Message):
@@ -52,9 +52,13 @@ class ChoiceField(Widget, can_focus=True):
     def render(self) -> Content:
         return Content.assemble((_PREVIOUS_ARROW, "dim"), self.choices[self.value], (_NEXT_ARROW, "dim"))
 
+    def list_cycled_values(self) -> list[str]:
+        """Return the values that the arrows select, in order."""
+        return list(self.choices)
+
     def action_cycle(self, step: int) -> None:
         """Select the next (`step` is 1) or previous (-1) choice, wrapping around at the ends."""
-        values = list(self.choices)
+        values = self.list_cycled_values()
         self.value = values[(values.index(self.value) + step) % len(values)]
 
     def on_click(self, event: events.Click) -> None:

@@ -1,60 +1,62 @@
-"""A table in which the user chooses the disk type and the file system of each node."""
+"""A table in which the user chooses the system disk and the file system of each node."""
 
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from textual import on
 from textual.app import ComposeResult
 from textual.containers import HorizontalGroup, VerticalGroup
+from textual.content import Content
 from textual.widgets import Label
 
 from totemviz.events.events import FileSystem
-from totemviz.sim.storage.disk_profiles import DISK_PROFILES, DiskProfile
+from totemviz.sanitize import escape_controls
+from totemviz.session.cluster_edits import NodeStorage
+from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.tui.widgets.choice_field import ChoiceField
+from totemviz.tui.widgets.disk_field import DiskField, create_disk_choices
 
 _MIXED = "mixed"
 """The value that the "All nodes" row shows if the nodes have different settings."""
-
-
-class NodeRow(NamedTuple):
-    """The label of a row, and its initial choices."""
-
-    label: str
-    disk: DiskProfile
-    filesystem: FileSystem
 
 
 class NodeTable(VerticalGroup):
     """A row that sets all nodes, followed by a row for each node. Hidden rows keep their choices.
 
     Args:
-        nodes: A row for each node that the cluster can have.
+        nodes: The name and the initial storage of each node that the cluster can have.
 
     Attributes:
         disks: The fields of the first column, beginning with the field for all nodes.
         filesystems: The fields of the second column, in the same order.
     """
 
-    def __init__(self, nodes: Sequence[NodeRow]) -> None:
+    def __init__(self, nodes: Sequence[tuple[str, NodeStorage]]) -> None:
         super().__init__()
         self._node_count = len(nodes)
-        self._rows = [nodes[0]._replace(label="All nodes"), *nodes]
-        disk_choices = {name: disk.title for name, disk in DISK_PROFILES.items()}
-        for node in nodes:
-            disk_choices.setdefault(node.disk.name, node.disk.name)  # A custom disk's name includes its parameters.
+        _, first_storage = nodes[0]
+        rows = [("All nodes", first_storage), *((escape_controls(name), storage) for name, storage in nodes)]
+        self._labels = [label for label, _ in rows]
+        disk_choices = create_disk_choices([get_profile(storage.disk) for _, storage in nodes])
         filesystem_choices = {filesystem.value: filesystem.label for filesystem in FileSystem}
         self.disks: list[ChoiceField] = []
         self.filesystems: list[ChoiceField] = []
-        for index, row in enumerate(self._rows):
-            self.disks.append(ChoiceField(disk_choices, row.disk.name, id=f"disk-{index}"))
-            self.filesystems.append(ChoiceField(filesystem_choices, row.filesystem, id=f"filesystem-{index}"))
+        for index, (label, storage) in enumerate(rows):
+            heading = f"System disk of {label if index else label.lower()}"
+            self.disks.append(DiskField(disk_choices, storage.disk, heading, id=f"disk-{index}"))
+            self.filesystems.append(ChoiceField(filesystem_choices, storage.filesystem, id=f"filesystem-{index}"))
 
     def compose(self) -> ComposeResult:
-        yield Label("Disk type and file system")
-        for row, disk, filesystem in zip(self._rows, self.disks, self.filesystems, strict=True):
+        yield Label("System disk and file system")
+        yield Label("In a disk field, you can also enter pveperf's FSYNCS/SECOND.", classes="hint")
+        for label, disk, filesystem in zip(self._labels, self.disks, self.filesystems, strict=True):
             # Only a touch screen shows the second label, because the web page puts each field on its own line.
             filesystem_label = Label("File system", classes="touch")
-            yield HorizontalGroup(Label(row.label), disk, filesystem_label, filesystem, classes="form")
+            yield HorizontalGroup(Label(Content(label)), disk, filesystem_label, filesystem, classes="form")
+
+    def read_storage(self, node_count: int) -> tuple[NodeStorage, ...]:
+        """Return the choices for the first `node_count` nodes."""
+        rows = list(zip(self.disks, self.filesystems, strict=True))[1 : node_count + 1]
+        return tuple(NodeStorage(disk.value, FileSystem(filesystem.value)) for disk, filesystem in rows)
 
     def show_nodes(self, node_count: int) -> None:
         """Show the rows of the first `node_count` nodes. The row for all nodes shows what they share, or "Mixed"."""
