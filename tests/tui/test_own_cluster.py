@@ -43,6 +43,7 @@ async def start_homelab(user: User) -> None:
     await user.press("down", "down", "down", "tab", "right")  # ZFS on all nodes
     await user.press("down", "down", "down", "right")  # ext4 on the third node
     await user.press("shift+tab", "left", "left", "left", "enter")  # Its USB stick
+    await user.press("x")
     await user.wait_until(lambda: user.app.screen is user.simulator)
     simulation = user.workspace.simulation
     assert (simulation.scenario, simulation.conf) == build_scenario(HOMELAB)

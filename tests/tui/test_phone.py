@@ -104,6 +104,8 @@ async def test_hints_for_preparing_a_talk_and_a_cluster_name_buttons():
         await tap_dialog_button(user, "close")
         await user.command("cluster")
         await tap_dialog_button(user, "start")
+        check_hints(user)
+        await user.command("fault")  # This leaves the checkup for its sandbox.
         await user.wait_until(lambda: user.app.screen is user.simulator)
         await user.settle()
         check_hints(user)

@@ -152,6 +152,11 @@ async def show_cluster_dialog(user: User, _: Path) -> None:
     await user.press("0", "enter")
 
 
+async def show_checkup(user: User, _: Path) -> None:
+    await user.command("cluster")
+    await user.press("1", "enter")
+
+
 async def show_end_of_lesson(user: User, _: Path) -> None:
     user.app.call_later(user.app.activities.open_lesson, "the-problem")
     await user.wait_until(lambda: user.workspace.lesson)
@@ -179,6 +184,7 @@ async def show_exercise(user: User, directory: Path) -> None:
         pytest.param(show_dial, marks=pytest.mark.nightly),
         pytest.param(show_stall, marks=pytest.mark.nightly),
         pytest.param(show_cluster_dialog, marks=pytest.mark.nightly),
+        pytest.param(show_checkup, marks=pytest.mark.nightly),
         pytest.param(show_end_of_lesson, marks=pytest.mark.nightly),
         pytest.param(show_puzzle, marks=pytest.mark.nightly),
         pytest.param(show_exercise, marks=pytest.mark.nightly),

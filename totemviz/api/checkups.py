@@ -2,13 +2,16 @@
 
 import os
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from totemviz.api.commands import format_command
 from totemviz.api.keywords import create_options
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.jobs import run_job
 from totemviz.model.outcomes.outcome import Outcome
@@ -18,8 +21,9 @@ from totemviz.session.checkup.changes import BETTER_DISK, Change
 from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Checkup, Remedy
 from totemviz.session.checkup.report import build_report
-from totemviz.session.cluster_facts import extract_cluster
+from totemviz.session.cluster_facts import describe_disks, extract_cluster
 from totemviz.session.storage.share_strings import encode_share_string
+from totemviz.sim.scenario import Scenario
 
 
 class SituationResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -139,19 +143,10 @@ def checkup(  # noqa: PLR0913 - these are the options of `totemviz checkup`
         without=without,
         seed=seed,
     )
-    state, options = create_checkup(options)
+    state = Checkup(extract_cluster(*build_scenario(options)))
     for _ in state.iter_runs():
         pass
     return CheckupResult(state, options)
-
-
-def create_checkup(options: ClusterOptions) -> tuple[Checkup, ClusterOptions]:
-    """Return a new checkup, and the options that select its cluster without any faults. See `build_scenario`."""
-    scenario, conf = build_scenario(options)
-    cluster = extract_cluster(scenario, conf)
-    if scenario.interventions or scenario.saved_session.branches:  # `totemviz run` would keep the faults of the file.
-        options = ClusterOptions(encode_share_string(cluster))
-    return Checkup(cluster), options
 
 
 def _convert_row(row: Row, options: ClusterOptions) -> SituationResult:
@@ -166,9 +161,28 @@ def _convert_row(row: Row, options: ClusterOptions) -> SituationResult:
         nodes=check.finding.nodes,
         is_final=row.is_complete,
         faults=check.faults,
-        command=format_command(options, check.faults),
+        command=format_command(_select_cluster(check.cluster, options), check.faults),
         outcome=check.answer,
     )
+
+
+def _select_cluster(cluster: Scenario, options: ClusterOptions) -> ClusterOptions:
+    """Return `options` if they select just this cluster, and otherwise its share string.
+
+    For example, a saved run has faults of its own, and a corosync.conf that was piped in can't be read again.
+    """
+    with suppress(UserError, OSError):
+        if all(name is None or os.path.isfile(name) for name in (options.conf, options.scenario)):
+            scenario, conf = build_scenario(options)
+            is_only_cluster = not (scenario.interventions or scenario.session)
+            if is_only_cluster and _is_same(extract_cluster(scenario, conf), cluster):
+                return options
+    return ClusterOptions(encode_share_string(cluster))
+
+
+def _is_same(first: Scenario, second: Scenario) -> bool:
+    """Return whether two clusters are the same, although they might list their disks in different ways."""
+    return describe_disks(first) == describe_disks(second) and replace(first, disks=second.disks) == second
 
 
 def _convert_remedy(state: Checkup, remedy: Remedy, options: ClusterOptions) -> RemedyResult:

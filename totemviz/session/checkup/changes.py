@@ -6,12 +6,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
+from totemviz.errors import UserError
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.checkup.checks import Check, Row
 from totemviz.session.checkup.findings import Harm, Reach
 from totemviz.session.checkup.situations import ChangeKind, Situation, get_disk_kind
-from totemviz.sim.conf_edits import copy_with_links, copy_with_qdevice
-from totemviz.sim.scenario import Scenario, embed_conf
+from totemviz.session.cluster_edits import edit_cluster, read_settings
+from totemviz.sim.scenario import Scenario
 
 BETTER_DISK = "ssd-plp"
 
@@ -27,27 +28,19 @@ class Change(NamedTuple):
     nodeids: tuple[int, ...] = ()
 
     def apply_to_cluster(self, cluster: Scenario, conf: CorosyncConf) -> Scenario:
-        """Return the changed cluster. Raise `ConfError` if corosync doesn't allow the change."""
-        match self.kind:
-            case "link":
-                return _with_conf(cluster, copy_with_links(conf, 2))
-            case "qdevice":
-                return _with_conf(cluster, copy_with_qdevice(conf))
-            case "disk":
-                return replace(cluster, disks=cluster.disks | dict.fromkeys(map(str, self.nodeids), BETTER_DISK))
-            case "disarm":
-                return cluster
+        """Return the cluster as the cluster dialog would change it. Raise `UserError` if it doesn't allow that."""
+        settings = read_settings(cluster)
+        nodes = tuple(
+            storage._replace(disk=BETTER_DISK) if node.nodeid in self.nodeids else storage
+            for node, storage in zip(conf.nodes, settings.nodes, strict=True)
+        )
+        link_count = settings.link_count + (self.kind == "link")
+        has_qdevice = settings.has_qdevice or self.kind == "qdevice"
+        return edit_cluster(cluster, settings._replace(nodes=nodes, link_count=link_count, has_qdevice=has_qdevice))
 
     def apply_to_situation(self, situation: Situation) -> Situation:
         """Return the situation as it occurs after the change."""
         return replace(situation, faults=situation.disarmed_faults) if self.kind == "disarm" else situation
-
-
-def _with_conf(cluster: Scenario, conf: CorosyncConf) -> Scenario:
-    if cluster.cluster.conf_text:
-        return embed_conf(cluster, conf)
-    spec = replace(cluster.cluster, links=len(conf.links), qdevice=conf.quorum.device is not None)
-    return replace(cluster, cluster=spec)
 
 
 def iter_changes(row: Row, cluster: Scenario) -> Iterator[tuple[Change, Scenario]]:
@@ -58,7 +51,7 @@ def iter_changes(row: Row, cluster: Scenario) -> Iterator[tuple[Change, Scenario
     for kind in row.situation.changes:
         change = Change(kind, _list_slow_nodes(row, worst, cluster) if kind == "disk" else ())
         if _applies(change, worst):
-            with suppress(ConfError):
+            with suppress(UserError):
                 yield change, change.apply_to_cluster(cluster, worst.conf)
 
 

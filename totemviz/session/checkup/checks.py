@@ -40,13 +40,15 @@ class Check(RunSeries[Outcome]):
     Attributes:
         cast: The node that has each role in the situation.
         faults: The situation's faults for these nodes, in the syntax of `--fault`.
-        scenario: The cluster with these faults.
+        cluster: The cluster, without faults.
+        scenario: The cluster with the faults.
         findings: The finding of each finished run.
     """
 
     situation: Situation
     cast: Mapping[str, NodeConf]
     faults: tuple[str, ...]
+    cluster: Scenario
     scenario: Scenario
     conf: CorosyncConf
     findings: list[Finding] = field(default_factory=list)
@@ -149,4 +151,4 @@ def _create_check(situation: Situation, cast: Mapping[str, NodeConf], cluster: S
         build_intervention(kind, {"at": str(READY_TIME), **fields}, build_node_infos(conf))
         for kind, fields in map(split_fault, faults)
     )
-    return Check(situation, cast, faults, replace(cluster, interventions=actions), conf)
+    return Check(situation, cast, faults, cluster, replace(cluster, interventions=actions), conf)

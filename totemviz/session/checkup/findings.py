@@ -63,7 +63,7 @@ class Finding(NamedTuple):
     @property
     def rank(self) -> tuple[float, ...]:
         """A sort key for checks. It ignores the guests' downtime, which depends mostly on who is the HA master."""
-        return *self.severity, 0 if self.harm in (Harm.OFFLINE, Harm.FENCED) else self.time_s
+        return *self.severity, 0 if self.harm in (Harm.OFFLINE, Harm.FENCED) else round(self.time_s)
 
 
 def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool) -> Finding:
@@ -78,6 +78,8 @@ def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool
         return Finding(Reach.SPREADS, Harm.BROKEN_GUARANTEE, tuple(outcome.letters))
     healthy = [name for name in outcome.letters if name not in hit]
     finding = _find_worst(outcome, healthy)
+    if finding.harm is Harm.FENCED:  # Also name a node that was hit, or it would seem to have survived.
+        finding = _find_worst(outcome, outcome.letters)
     is_short_hang = finding.harm is Harm.HANG and finding.time_s < CLOSE_CALL_S
     if finding.harm is not Harm.NONE and not is_short_hang:
         return finding._replace(has_lost_majority=True) if gives_up_majority else finding._replace(reach=Reach.SPREADS)

@@ -5,9 +5,10 @@ from collections.abc import Iterator
 from totemviz.events.status import State
 from totemviz.formatting import format_count, pluralize
 from totemviz.grouping import group_by
-from totemviz.model.narration.formatting import format_guests, name_nodes
+from totemviz.model.narration.formatting import name_nodes
 from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.outcome import format_time
+from totemviz.model.outcomes.verdict_text import describe_verdict
 from totemviz.session.checkup.changes import Change
 from totemviz.session.checkup.checks import Check, Row
 from totemviz.session.checkup.checkup import Attempt, Checkup, Stage
@@ -121,8 +122,6 @@ def describe_finding(check: Check) -> str:
             return f"no quorum on {nodes} for {time}"
         case Harm.CLOSE_CALL:
             return f"{nodes} nearly fenced, {time} left"
-        case Harm.FENCED if not set(finding.nodes).issubset(check.hit):
-            return f"{nodes} fenced"
         case Harm.FENCED:
             return f"{nodes} fenced{_describe_guests(check)}"
         case Harm.OFFLINE:
@@ -134,9 +133,10 @@ def describe_finding(check: Check) -> str:
 def _describe_guests(check: Check) -> str:
     run = check.worst_run
     if run.guests_down:
-        return f", {format_guests(run.guests_down)} not restarted"
+        return f", {pluralize(run.guests_down, 'guest stays', 'guests stay')} down"
     guests = [guest for guest, time_s in run.downtime_s.items() if time_s]
-    return f", {pluralize(guests, 'guest', 'guests')} down {format_time(check.finding.time_s)}" if guests else ""
+    subject = pluralize(guests, "guest down", "guests down up to")
+    return f", {subject} {format_time(check.finding.time_s)}" if guests else ""
 
 
 def describe_story(row: Row) -> str:
@@ -159,11 +159,19 @@ def describe_other_disks(row: Row) -> str:
     return f"The other kinds of disks: {'; '.join(results)}." if results else ""
 
 
+def describe_open_risk(row: Row) -> str:
+    """Return the warning of `totemviz run` for a node that was nearly fenced, or "" for any other row."""
+    check = row.worst
+    if check is None or not check.is_complete or check.finding.harm is not Harm.CLOSE_CALL:
+        return ""
+    return describe_verdict(check.runs).remark
+
+
 def list_remarks(checkup: Checkup, row: Row) -> list[str]:
-    """Return sentences about the other kinds of disks, and about the changes that didn't help."""
+    """Return sentences about a close call, the other kinds of disks, and the changes that didn't help."""
     futile = [attempt for attempt in checkup.list_attempts(row) if attempt.after.is_complete and not attempt.has_helped]
     failures = [f"Tried without success: “{describe_change(checkup, attempt.change)}.”" for attempt in futile]
-    return list(filter(None, [describe_other_disks(row), *failures]))
+    return list(filter(None, [describe_open_risk(row), describe_other_disks(row), *failures]))
 
 
 def describe_change(checkup: Checkup, change: Change) -> str:

@@ -12,6 +12,7 @@ from totemviz.fileio.atomic import write_atomic
 from totemviz.session.checkup.checks import CheckStore, Row
 from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.checkup.report import build_report
+from totemviz.session.checkup.text import describe_finding
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.tui.checkup.screen import CheckupScreen, Request
 from totemviz.tui.cluster_choice import choose_cluster, open_sandbox, remember_cluster
@@ -85,7 +86,7 @@ class CheckupController:
         go_back = ReturnToCheckup(self, checkup, screen.chosen)
         match request:
             case "run":
-                self._session_opener.open_excerpt((screen.row.worst or screen.row.checks[0]).worst_scenario, go_back)
+                self._open_worst_run(screen.row, go_back)
             case "lesson":
                 from totemviz.activities.catalog import find_lesson  # noqa: PLC0415 - slow to import
 
@@ -107,6 +108,11 @@ class CheckupController:
             case "back":
                 self._app.pop_screen()
                 self._show_start_screen()
+
+    def _open_worst_run(self, row: Row, go_back: ReturnToCheckup) -> None:
+        self._session_opener.open_excerpt((row.worst or row.checks[0]).worst_scenario, go_back)
+        if row.worst is not None:
+            self._workspace.conclusion = f"The result of this run: {describe_finding(row.worst)}."
 
     def _set_origin(self, go_back: ReturnToCheckup) -> None:
         self._workspace.return_to_origin = go_back

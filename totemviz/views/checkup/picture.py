@@ -219,6 +219,7 @@ def _iter_details(checkup: Checkup, row: Row, width: int) -> Iterator[list[Line]
         change = text.describe_change(checkup, attempt.change)
         tone = _choose_attempt_tone(attempt)
         yield _flow([(change, Tone.TEXT), (f"→ {text.describe_attempt(attempt)}", tone)], width)
+    yield _wrap(text.describe_open_risk(row), Tone.DIM, width)
     yield _wrap(text.describe_other_disks(row), Tone.DIM, width)
     if row.worst is not None:
         yield _wrap(row.worst.worst_run.summary, Tone.DIM, width)

@@ -1,0 +1,132 @@
+"""Tests of how a checkup chooses its runs and judges them, with invented outcomes."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.checkup.clusters import JOB_A, get_row, make_cluster
+from tests.session.test_close_calls import make_outcome
+from totemviz.activities.catalog import load_all_lessons
+from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.session.checkup import text
+from totemviz.session.checkup.checkup import Checkup, Stage
+from totemviz.session.checkup.findings import Harm, Reach, find_harm
+from totemviz.session.checkup.situations import load_situations
+from totemviz.sim.scenario import ClusterSpec, generate_proxmox_conf
+
+ALL = ("pve1", "pve2", "pve3")
+NO_QUORUM = {"without_quorum_s": {"pve2": 60}}
+FENCED = {"fenced": ("pve2",), **NO_QUORUM}
+CLOSE_CALL = {"watchdog_margin_s": 9, "watchdog_margins_s": {"pve2": 9}}
+
+
+def create_checkup(**options):
+    return Checkup(make_cluster(ClusterOptions(**options)))
+
+
+def finish(row, **changes):
+    for check in row.checks:
+        while not check.is_complete:
+            check.add_run(make_outcome(**changes))
+    return row
+
+
+@pytest.mark.parametrize(
+    ("changes", "hit", "expected"),
+    [
+        ({}, [], (Reach.NO_HARM, Harm.NONE, ())),
+        ({"fenced": ("pve1",)}, ["pve1"], (Reach.EXPECTED, Harm.FENCED, ("pve1",))),
+        ({"fenced": ("pve1", "pve2")}, ["pve1"], (Reach.SPREADS, Harm.FENCED, ("pve1", "pve2"))),
+        ({"fenced": ("pve1",), **NO_QUORUM}, ["pve1"], (Reach.SPREADS, Harm.NO_QUORUM, ("pve2",))),
+        (CLOSE_CALL, [], (Reach.SPREADS, Harm.CLOSE_CALL, ("pve2",))),
+        ({"states_s": {"off": dict.fromkeys(ALL, 60)}}, ALL, (Reach.NO_NODE_LEFT, Harm.OFFLINE, ALL)),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 118}}}, ["pve3"], (Reach.EXPECTED, Harm.HANG, ("pve3",))),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 40}}}, [], (Reach.SPREADS, Harm.HANG, ("pve3",))),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 4}}}, [], (Reach.EXPECTED, Harm.HANG, ("pve3",))),
+        ({"states_s": {"pmxcfs_blocked": {"pve3": 0.3}}}, [], (Reach.NO_HARM, Harm.NONE, ())),
+        ({"longest_token_wait_s": 66}, ["pve1"], (Reach.SPREADS, Harm.TOKEN_WAIT, ("pve2", "pve3"))),
+        ({"guarantees": {"one_owner": "broken"}}, ["pve1"], (Reach.SPREADS, Harm.BROKEN_GUARANTEE, ALL)),
+    ],
+)
+def test_harm_and_its_reach(changes, hit, expected):
+    assert find_harm(make_outcome(**changes), hit, gives_up_majority=False)[:3] == expected
+
+
+@pytest.mark.parametrize(
+    ("options", "reach"),
+    [({}, Reach.EXPECTED), ({"nodes": 4}, Reach.SPREADS), ({"qdevice": True}, Reach.SPREADS)],
+)
+def test_only_rebooting_more_than_half_of_the_votes_excuses_a_fencing(options, reach):
+    row = finish(get_row(create_checkup(**options), "two-reboots"), fenced=("pve3",))
+    assert text.get_reach(row) is reach
+
+
+@pytest.mark.parametrize(
+    ("options", "name", "changes", "expected"),
+    [
+        ({"nodes": 4}, "reboot", FENCED, ["qdevice", "disarm"]),
+        ({"nodes": 3}, "reboot", FENCED, ["disarm"]),
+        ({"nodes": 4, "qdevice": True}, "reboot", FENCED, ["disarm"]),
+        ({"nodes": 4}, "power-loss", FENCED, ["qdevice"]),
+        ({"nodes": 4}, "power-loss", {"states_s": {"off": {"pve1": 60}}}, []),
+        ({"links": 2}, "switch", FENCED, ["disarm"]),
+        ({"ha": False}, "switch", NO_QUORUM, ["link"]),
+        ({}, "switch", {}, []),
+        ({"disk": ("ssd-plp",)}, "backup", CLOSE_CALL, []),
+    ],
+)
+def test_changes_that_are_tried(options, name, changes, expected):
+    checkup = create_checkup(**options)
+    row = finish(get_row(checkup, name), **changes)
+    assert [attempt.change.kind for attempt in checkup.list_attempts(row)] == expected
+
+
+def test_change_is_recommended_only_after_all_of_its_runs_showed_less_harm():
+    checkup = create_checkup()
+    link, disarm = checkup.list_attempts(finish(get_row(checkup, "switch"), **FENCED))
+    finish(disarm.after, **FENCED)
+    link.after.checks[0].add_run(make_outcome(**CLOSE_CALL))
+    assert checkup.rank_remedies() == []
+    finish(link.after)
+    assert [remedy.change.kind for remedy in checkup.rank_remedies()] == ["link"]
+    assert any("Disarm" in remark for remark in text.list_remarks(checkup, link.before))
+
+
+def test_every_row_runs_once_before_other_disks_repeats_and_changes():
+    checkup = Checkup(make_cluster(JOB_A))
+    results = {"switch": FENCED, "two-reboots": {"watchdog_margin_s": 9}}
+    order = []
+    stages = []
+    while waiting := checkup.list_waiting_checks():
+        check = waiting[0]
+        is_own = any(check in row.checks for row in checkup.rows)
+        order.append(check.situation.name if is_own else "change")
+        stages.append(checkup.measure_progress())
+        check.add_run(make_outcome(**(results.get(check.situation.name, {}) if is_own else {})))
+    first_runs = ["switch", "two-reboots", "backup", "power-loss", "hung-disk", "cable", "reboot"]
+    other_disks = ["backup"] * 2 + ["hung-disk"] * 2
+    assert order == [*first_runs, *other_disks, *["two-reboots"] * 7, "change", "change"]
+    assert stages == sorted(set(stages))
+    assert {stage for stage, _ in stages} == set(Stage)
+    assert [check.cast["disk"].name for check in get_row(checkup, "backup").checks] == ["pve4", "pve3", "pve2"]
+
+
+def test_row_is_provisional_and_then_has_a_count_only_if_its_runs_disagree():
+    checkup = create_checkup()
+    row = get_row(checkup, "switch")
+    row.checks[0].add_run(make_outcome(**CLOSE_CALL))
+    assert "provisional" in text.describe_result(row)
+    finish(row, **FENCED)
+    assert text.describe_result(row) == "pve2 fenced (1 of 2 runs)"
+    assert "(" not in text.describe_result(finish(get_row(checkup, "backup"), **CLOSE_CALL))
+
+
+def test_node_with_the_most_votes_fails():
+    text = generate_proxmox_conf(3).replace("nodeid: 3\n    quorum_votes: 1", "nodeid: 3\n    quorum_votes: 2")
+    cluster = replace(make_cluster(ClusterOptions()), cluster=ClusterSpec(conf_text=text))
+    assert get_row(Checkup(cluster), "power-loss").checks[0].faults == ("power_loss node=3",)
+
+
+def test_each_situation_names_a_lesson_and_can_be_disarmed_if_it_says_so():
+    for situation in load_situations():
+        assert situation.lesson in load_all_lessons()
+        assert bool(situation.disarmed_faults) == ("disarm" in situation.changes)
