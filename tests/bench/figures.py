@@ -34,6 +34,7 @@ SHELL_ROWS = {
         "run --runs 10 --fault 'fail_switch duration=45s'",
     ),
     "Dial (bundled, five nodes)": ("dial switch-outage --headless", "dial switch-outage --headless --conf five.conf"),
+    "Checkup (3, 8 nodes)": ("checkup", "checkup --nodes 8"),
     "Export an animation (3, 8 nodes)": (
         f"export {POWER_LOSS} --animation small.svg",
         f"export {POWER_LOSS} --nodes 8 --animation large.svg",

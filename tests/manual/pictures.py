@@ -17,6 +17,7 @@ from rich.segment import Segment
 from rich.style import Style
 
 from tests.activities.exercises.samples import check_quickly_in_child
+from tests.checkup.clusters import JOB_A, get_checkup
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
 from tests.tui.key_recorder import KeyRecorder, record_keys
 from totemviz.activities.catalog import find_lesson
@@ -196,6 +197,11 @@ async def show_disks(recorder: KeyRecorder) -> None:
     await recorder.refresh()
 
 
+async def show_checkup(recorder: KeyRecorder) -> None:
+    recorder.app.call_later(recorder.app.activities.checkups.show, get_checkup(JOB_A))
+    await recorder.refresh()
+
+
 async def show_stall(recorder: KeyRecorder) -> None:
     """Stall the disk on the live screen, and let the clock run until the verdict appears."""
     # The recording advances the run itself, so the screen's own clock must not advance.
@@ -321,12 +327,7 @@ PICTURES = {
         show_timeline_after(150),
         (120, 36),
     ),
-    "what-if-token": Picture(
-        "A token timeout of 30 seconds",
-        simulate_what_if(totem=("token=30000",), fault=("power_loss node=3",)),
-        show_timeline_after(75),
-        (120, 32),
-    ),
+    "checkup": Picture("The checkup of four nodes", lambda: None, show_checkup, (110, 36)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 

@@ -14,9 +14,9 @@ STATE_DIAGRAM = "membership-states.svg"
 """The only picture that isn't a screen recording. `tests/protocols/totem/test_diagram.py` checks it."""
 SAMPLE = {
     ".svg": {"overview", "inspector", "lesson", "recording", "timeline", "disks"},
-    NARROW_SUFFIX: {"stall", "what-if-distance", "build", "what-if-token"},
+    NARROW_SUFFIX: {"stall", "what-if-distance", "build", "what-if-switch"},
 }
-"""The pictures that CI records again, by version. They include every screen. The nightly tier records all pictures."""
+"""The pictures that CI records again, by version. The nightly tier records all pictures."""
 
 
 def test_every_image_has_a_generator() -> None:
