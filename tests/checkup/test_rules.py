@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.checkup.clusters import JOB_A, get_row, make_cluster
-from tests.session.test_close_calls import make_outcome
+from tests.session.invented_outcomes import make_outcome
 from totemviz.activities.catalog import load_all_lessons
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.session.checkup import text

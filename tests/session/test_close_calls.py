@@ -2,33 +2,22 @@
 
 import json
 import shlex
-from functools import cache
 
 import pytest
-from msgspec.structs import replace
 
 import totemviz
 from tests.commands import run_totemviz
+from tests.session.invented_outcomes import make_outcome
 from tests.sim.first_runs import LUCKY_PAUSE, finish_first_run, measure_first_run
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import SimulationLimitError
-from totemviz.model.outcomes.close_calls import find_second_run, judge_run, judge_runs, needs_repeat
+from totemviz.model.outcomes.close_calls import find_second_run, judge_runs, needs_repeat
 from totemviz.model.outcomes.endings import classify_ending
 from totemviz.model.outcomes.verdict_text import describe_verdict
 from totemviz.model.state.queries.settling import SETTLING_CHECK_NS
 from totemviz.session.runs import close_calls
 from totemviz.session.settling import iter_durations_until_settled
-
-
-@cache
-def get_healthy_outcome():
-    return measure_first_run(totemviz.simulate(faults=["send node=1 at=3s"]).advance("100ms"))
-
-
-def make_outcome(longest_hang_s=0, **changes):
-    outcome = replace(get_healthy_outcome(), **changes)
-    return replace(outcome, verdict=judge_run(outcome, [], longest_hang_s, None))
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,9 @@
 """`checkup`, which tries everyday situations on a cluster, and the form in which scripts get its results."""
 
 import os
-from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -104,45 +104,22 @@ class CheckupResult:
     __repr__ = __str__  # A notebook shows the result of `checkup` in this way.
 
 
-def checkup(  # noqa: PLR0913 - these are the options of `totemviz checkup`
-    scenario: str | os.PathLike[str] | None = None,
-    *,
-    conf: str | os.PathLike[str] | None = None,
-    nodes: int | None = None,
-    links: int | None = None,
-    qdevice: bool = False,
-    totem: Mapping[str, int] | None = None,
-    ha: bool | None = None,
-    disks: str | Mapping[int | str, str] | None = None,
-    filesystem: str | Mapping[int | str, str] | None = None,
-    host_model: str | None = None,
-    without: Iterable[str] = (),
-    seed: int | None = None,
-) -> CheckupResult:
+def checkup(scenario: str | os.PathLike[str] | None = None, **cluster: Any) -> CheckupResult:
     """Simulate everyday situations on a cluster, and then the changes that might reduce their harm.
 
-    The arguments describe the cluster as for `simulate`. The faults of a `scenario` are left out. The runs use all
-    CPUs, so on macOS and Windows, a script must call this function below `if __name__ == "__main__":`.
+    The runs use all CPUs, so on macOS and Windows, a script must call this function below
+    `if __name__ == "__main__":`.
+
+    Args:
+        scenario: A scenario file or a saved run, as for `simulate`. Its faults are left out.
+        **cluster: The other arguments of `simulate`, such as `nodes` and `disks`, except `faults` and `shift`.
 
     Raises:
         UserError: An argument is invalid or conflicts with another one, a file has invalid content, or a run is too
             long to simulate.
         OSError: A file can't be read.
     """
-    options = create_options(
-        scenario,
-        conf=conf,
-        nodes=nodes,
-        links=links,
-        qdevice=qdevice,
-        totem=totem,
-        ha=ha,
-        disks=disks,
-        filesystem=filesystem,
-        host_model=host_model,
-        without=without,
-        seed=seed,
-    )
+    options = create_options(scenario, **cluster)
     state = Checkup(extract_cluster(*build_scenario(options)))
     for _ in state.iter_runs():
         pass

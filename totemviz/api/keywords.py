@@ -10,17 +10,17 @@ from totemviz.errors import UserError
 def create_options(  # noqa: PLR0913 - these are the options of `totemviz run`
     scenario: str | os.PathLike[str] | None,
     *,
-    conf: str | os.PathLike[str] | None,
-    nodes: int | None,
-    links: int | None,
-    qdevice: bool,
-    totem: Mapping[str, int] | None,
-    ha: bool | None,
-    disks: str | Mapping[int | str, str] | None,
-    filesystem: str | Mapping[int | str, str] | None,
-    host_model: str | None,
-    without: Iterable[str],
-    seed: int | None,
+    conf: str | os.PathLike[str] | None = None,
+    nodes: int | None = None,
+    links: int | None = None,
+    qdevice: bool = False,
+    totem: Mapping[str, int] | None = None,
+    ha: bool | None = None,
+    disks: str | Mapping[int | str, str] | None = None,
+    filesystem: str | Mapping[int | str, str] | None = None,
+    host_model: str | None = None,
+    without: Iterable[str] = (),
+    seed: int | None = None,
 ) -> ClusterOptions:
     """Return the options for the arguments of `simulate` that describe a cluster. An invalid seed is a `UserError`."""
     if not isinstance(seed, int | None):
