@@ -1,5 +1,6 @@
 """A bookmark returns to the same activity and step on every kind of screen. `test_links.py` tries that in a browser."""
 
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -19,9 +20,12 @@ from totemviz.examples.recordings import find_recording
 from totemviz.fileio.lessons_directory import find_lessons_dir
 from totemviz.jobs import run_job
 from totemviz.recording.input_files import InputOpener
+from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.storage.input_loading import open_session
+from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.checkup.screen import CheckupScreen
 from totemviz.web.bookmarks.address import find_address
 from totemviz.web.bookmarks.making import Bookmarker
 from totemviz.web.bookmarks.opening import open_bookmark
@@ -308,6 +312,78 @@ async def test_another_session_does_not_inherit_the_link() -> None:
         bookmark = tab.bookmark
     async with reload(bookmark) as tab:
         assert tab.address == "#run"
+
+
+CLUSTERS = Scenario(cluster=ClusterSpec(nodes=2)), Scenario(cluster=ClusterSpec(nodes=1))
+
+
+def open_checkup(app: TotemvizApp) -> None:
+    app.activities.checkups.open(*CLUSTERS)
+
+
+@pytest.fixture
+def idle_checkups(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep checkups from computing their results, which a bookmark doesn't have."""
+    monkeypatch.setattr(Checkup, "list_waiting_checks", lambda _: [])
+
+
+def check_checkup(tab: Tab) -> None:
+    """The screen must show the checkup of `open_checkup`, with its second row selected."""
+    screen = tab.app.screen
+    assert isinstance(screen, CheckupScreen)
+    assert (screen.checkup.cluster, screen.checkup.previous_cluster) == CLUSTERS
+    assert screen.chosen is screen.checkup.rows[1]
+    assert tab.address == "#checkup"
+
+
+@pytest.mark.usefixtures("idle_checkups")
+@pytest.mark.parametrize(("key", "address"), [("enter", "#run"), ("l", "#lesson=quorum"), ("x", "#run")])
+async def test_what_a_checkup_has_opened_leads_back_to_it(key: str, address: str) -> None:
+    async with open_tab(open_checkup) as tab:
+        await tab.press("down", key)
+        await tab.user.wait_until(lambda: tab.app.screen is tab.app.simulator)
+        bookmark = tab.bookmark
+    async with reload(bookmark) as tab:
+        assert (tab.address, tab.bookmark.count("CheckupMark")) == (address, 1)
+        await tab.press("escape")
+        check_checkup(tab)
+        is_excerpt = key == "enter"
+        assert (tab.bookmarker.make_bookmark().session is None) == is_excerpt
+
+
+@pytest.mark.usefixtures("idle_checkups")
+async def test_checkup_returns_with_its_sandbox_behind_it() -> None:
+    async with open_tab(open_checkup) as tab:
+        await tab.press("down", "x")
+        await tab.user.wait_until(lambda: tab.app.screen is tab.app.simulator)
+        await tab.press("m", "escape")
+        bookmark = tab.bookmark
+    async with reload(bookmark) as tab:
+        check_checkup(tab)
+        assert len(tab.workspace.simulation.world.applied) == 1
+
+
+@pytest.mark.usefixtures("idle_checkups")
+async def test_page_has_the_buttons_and_the_headline_of_a_checkup() -> None:
+    async with open_tab(open_checkup) as tab:
+        await tab.press("down")
+        state = render_page_state(tab.app)
+        assert state["headline"] == "Two nodes reboot at once: not simulated yet. No situation has a result yet."
+        keys = {*state["controls"], *re.findall(r'data-key="(.+?)"', state["screenButtons"])}
+        assert keys == {"up", "down", "enter", "l", "c", "ctrl+s", "x", "d", "space", "escape"}
+        await tab.press("space")
+        state = render_page_state(tab.app)
+        assert state["buttonLabels"]["space"] == "Continue"
+        assert 'data-key="escape"' in state["screenButtons"]
+        await tab.press("l")
+        assert render_page_state(tab.app)["buttonLabels"]["space"] == "Play/pause"
+
+
+async def test_lesson_of_an_older_bookmark_has_no_origin() -> None:
+    async with open_tab(open_token_lesson) as tab:
+        older = tab.bookmark.replace(',"origin":null', "")
+        assert older != tab.bookmark
+        assert encode_bookmark(decode_bookmark(older)) == tab.bookmark
 
 
 def test_bookmark_of_another_release_is_refused() -> None:

@@ -188,6 +188,8 @@ def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserU
     user.run_command("simulate my cluster")
     user.wait_for_text("Nodes (up to")
     user.press("5", "Enter")
+    wait_for_address(user, "#checkup")
+    user.press("x")
     user.wait_for_text("5 nodes ▾")
     user.wait_for_text("receives the token")  # Keys are ignored while the cluster boots.
     user.press("x", "Enter")

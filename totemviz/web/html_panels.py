@@ -39,15 +39,20 @@ from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 from totemviz.tui.widgets.footer import PAIR_SYMBOLS, KeyFooter
 from totemviz.tui.widgets.link_dialog import LinkField
+from totemviz.web.checkup_types import is_checkup_screen
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
+    from totemviz.tui.checkup.screen import CheckupScreen
     from totemviz.tui.simulator.screen import SimulatorScreen
 
 
 COMMANDS_ON_TOOLBAR = ("step.back", "step.next", "play", "write", "fault", "back")
 COMMANDS_SHOWN_ELSEWHERE = (*COMMANDS_ON_TOOLBAR, "lesson.next", "page.down")
 """The commands that need no button below the lesson, because the toolbar or the lesson text has one."""
+
+BUTTON_LABELS = {"left": "◀ Back", "right": "Step ▶", "space": "Play/pause", "x": "Inject fault"}
+"""The simulator's labels for the buttons that other screens rename, by key."""
 
 FINISHED_HTML = '<p class="finished">✓ You have already finished this lesson.</p>'
 
@@ -71,6 +76,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
     state = _render_screen(app)
+    state["buttonLabels"] = BUTTON_LABELS | state["buttonLabels"]
     if state["lesson"] and state["lessonInfo"] and _is_repeating(app, state["lessonInfo"]["name"]):
         state["lesson"] = FINISHED_HTML + state["lesson"]
     return state
@@ -92,8 +98,10 @@ def _render_screen(app: TotemvizApp) -> dict[str, Any]:
         "controls": [],
         "screenButtons": "",
         "talk": "",
-        "buttonLabels": {"left": "◀ Back", "right": "Step ▶", "x": "Inject fault"},
+        "buttonLabels": {},
     }
+    if checkup := next(filter(is_checkup_screen, app.screen_stack), None):
+        return state | _render_checkup(checkup)
     if host := _find_screen(reversed(app.screen_stack), LessonHostScreen):
         return state | _render_dial_or_stall(host)
     if puzzle := _find_screen(app.screen_stack, PuzzleScreen):
@@ -144,6 +152,24 @@ def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
     }
 
 
+def _render_checkup(screen: CheckupScreen) -> dict[str, Any]:
+    from totemviz.session.checkup import text  # noqa: PLC0415 - not needed for the first frame
+
+    result = f"{screen.row.situation.title}: {text.describe_result(screen.row)}."
+    status = "" if screen.is_computing else screen.status  # A screen reader would read out every percent.
+    buttons = _render_screen_buttons(screen.footer, screen.keymap)
+    if not screen.is_computing:  # On a phone, the toolbar's Esc is hidden behind "More."
+        buttons += _render_command(screen.keymap, "back", "back")
+    return {
+        "headline": f"{result} {text.describe_headline(screen.checkup)} {status}".strip(),
+        "lessonInfo": {},
+        "lesson": "",
+        "controls": ["x", "enter", "escape"] if screen.checkup.is_final else ["space", "x", "enter", "escape"],
+        "buttonLabels": {"space": "Continue" if screen.is_stopped else "Stop", "x": "Sandbox"},
+        "screenButtons": buttons,
+    }
+
+
 def _render_simulator(app: TotemvizApp) -> dict[str, Any]:
     run = app.workspace.lesson
     is_lesson_visible = run is not None and _is_visible(app.simulator, app)
@@ -166,7 +192,7 @@ def _find_talk_state(simulator: SimulatorScreen) -> str:
 
 
 def _render_screen_buttons(footer: KeyFooter, keymap: Keymap) -> str:
-    """Return a button for each footer command of a dial or the stall that the toolbar lacks."""
+    """Return a button for each footer command of a dial, the stall, or a checkup that the toolbar lacks."""
     html = ""
     for hint in footer.hints:
         if hint.command_id in COMMANDS_ON_TOOLBAR:

@@ -5,6 +5,7 @@ Others can see an address, so it has only the name of something that is bundled,
 
 from totemviz.web.bookmarks.schema import (
     Bookmark,
+    CheckupMark,
     DialMark,
     LessonMark,
     LevelMark,
@@ -22,6 +23,8 @@ def find_address(bookmark: Bookmark) -> str:
             return "#play"
         case StallMark():
             return "#stall"
+        case CheckupMark():
+            return "#checkup"
         case SimulationMark():
             return visible.link or "#run"
         case DialMark():

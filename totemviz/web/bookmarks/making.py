@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -28,9 +29,11 @@ from totemviz.tui.stall.screen import FreeStallScreen
 from totemviz.tui.start_screen import StartScreen
 from totemviz.web.bookmarks.schema import (
     Bookmark,
+    CheckupMark,
     DialMark,
     LessonMark,
     LevelMark,
+    OriginMark,
     Position,
     RecordingMark,
     ScreenMark,
@@ -38,6 +41,11 @@ from totemviz.web.bookmarks.schema import (
     SimulationMark,
     StallMark,
 )
+from totemviz.web.checkup_types import is_checkup_screen, is_return_to_checkup
+
+if TYPE_CHECKING:
+    from totemviz.session.checkup.checks import Row
+    from totemviz.session.checkup.checkup import Checkup
 
 _NO_PROGRESS = ProgressRecord(completed_steps=0, total_steps=1)
 
@@ -46,8 +54,8 @@ _NO_PROGRESS = ProgressRecord(completed_steps=0, total_steps=1)
 class ReturnToMark:
     """The callback that returns to a screen from before a reload. `show` replays it only if the visitor goes there."""
 
-    mark: StallMark | DialMark
-    show: Callable[[StallMark | DialMark], None]
+    mark: OriginMark
+    show: Callable[[OriginMark], None]
 
     def __call__(self) -> None:
         self.show(self.mark)
@@ -81,8 +89,9 @@ class Bookmarker:
         screen = self._mark_screen()
         has_start_screen = any(isinstance(each, StartScreen) for each in app.screen_stack)
         is_covered = screen is not None or has_start_screen
-        # Nothing leads back to an excerpt that the visitor has left.
-        has_session = workspace.has_own_session if is_covered else workspace.has_session
+        # Nothing leads back to an excerpt that the visitor has left. A checkup's sandbox or lesson isn't an excerpt.
+        is_excerpt = workspace.return_to_origin is not None and workspace.session.demo_end_ns >= 0
+        has_session = workspace.has_session and not (is_covered and is_excerpt)
         if not (has_session or is_covered):
             return None
         session = self.mark_session() if has_session else None
@@ -103,6 +112,8 @@ class Bookmarker:
             return _mark_stall(screen.run)
         if isinstance(screen, DialScreen) and screen.lesson_run is None:
             return _mark_dial(screen.experiment, self._app.activities.dials.on_back)
+        if is_checkup_screen(screen):
+            return _mark_checkup(screen.checkup, screen.chosen)
         return None
 
     def mark_session(self) -> SessionMark:
@@ -157,6 +168,7 @@ class Bookmarker:
             is_in_free_play=run.in_free_play,
             free_play=session.to_scenario() if run.in_free_play and isinstance(session, Simulation) else None,
             live=None if run.live is None else _mark_live_task(run.live),
+            origin=_mark_origin(self._workspace.return_to_origin),
         )
 
 
@@ -166,12 +178,18 @@ def _mark_live_task(task: LiveTask) -> StallMark | DialMark:
     return _mark_dial(task.experiment, on_back=None)
 
 
-def _mark_origin(go_back: Callable[[], None] | None) -> StallMark | DialMark | None:
+def _mark_origin(go_back: Callable[[], None] | None) -> OriginMark | None:
     if isinstance(go_back, ReturnToStall):
         return _mark_stall(go_back.run)
     if isinstance(go_back, ReturnToDial):
         return _mark_dial(go_back.experiment, go_back.on_back)
+    if is_return_to_checkup(go_back):
+        return _mark_checkup(go_back.checkup, go_back.chosen)
     return go_back.mark if isinstance(go_back, ReturnToMark) else None
+
+
+def _mark_checkup(checkup: Checkup, chosen: Row | None) -> CheckupMark:
+    return CheckupMark(checkup.cluster, checkup.previous_cluster, "" if chosen is None else chosen.situation.name)
 
 
 def _mark_stall(run: StallRun) -> StallMark:

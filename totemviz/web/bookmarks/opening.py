@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.activities.lessons.model_run import watch_for_dead_ends
@@ -19,9 +19,11 @@ from totemviz.web.bookmarks import replaying
 from totemviz.web.bookmarks.making import Bookmarker, ReturnToMark
 from totemviz.web.bookmarks.schema import (
     Bookmark,
+    CheckupMark,
     DialMark,
     LessonMark,
     LevelMark,
+    OriginMark,
     RecordingMark,
     ScreenMark,
     SessionMark,
@@ -29,12 +31,15 @@ from totemviz.web.bookmarks.schema import (
     StallMark,
 )
 
+if TYPE_CHECKING:
+    from totemviz.tui.checkup.controller import ReturnToCheckup
+
 HEADING = "Returning to your place"
 
 PROGRESS_DELAY_S = 3.0
 """How long a replay runs without a progress dialog. In a browser, redrawing the dialog slows the replay down."""
 
-type _Activity = StallRun | DialExperiment | Game
+type _Activity = StallRun | DialExperiment | Game | ReturnToCheckup
 
 
 class _Runs(NamedTuple):
@@ -111,6 +116,8 @@ class _Opener:
                 return (yield from replaying.replay_stall_job(mark))
             case DialMark():
                 return replaying.load_dial(mark, self._paths)
+            case CheckupMark():
+                return replaying.load_checkup(mark, self._app.activities.checkups)
             case LevelMark():
                 return replaying.replay_level(mark, self._paths)
 
@@ -139,8 +146,9 @@ class _Opener:
             workspace.set_autosave(run.in_free_play)
         else:
             workspace.open(run, boot=False)
-        if isinstance(mark, SimulationMark):
+        if isinstance(mark, SimulationMark | LessonMark):
             workspace.return_to_origin = self._link_back(mark.origin)
+        if isinstance(mark, SimulationMark):
             self._bookmarker.adopt_link(mark.link)
 
     async def _seek(self, mark: SessionMark) -> None:
@@ -186,8 +194,10 @@ class _Opener:
                 activities.dials.resume(activity, self._link_back(mark.origin))
             case Game():
                 activities.show_game(activity)
+            case show_checkup:
+                show_checkup()
 
-    def _link_back(self, origin: StallMark | DialMark | None) -> ReturnToMark | None:
+    def _link_back(self, origin: OriginMark | None) -> ReturnToMark | None:
         return None if origin is None else ReturnToMark(origin, self._return_to_screen)
 
     def _return_to_screen(self, mark: ScreenMark) -> None:

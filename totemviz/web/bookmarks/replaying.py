@@ -32,10 +32,19 @@ from totemviz.session.storage.serialize import prepare_session
 from totemviz.session.talk import Talk
 from totemviz.session.variants import switch_variant_job
 from totemviz.sim.scenario import resolve_scenario
-from totemviz.web.bookmarks.schema import DialMark, LessonMark, LevelMark, RecordingMark, SimulationMark, StallMark
+from totemviz.web.bookmarks.schema import (
+    CheckupMark,
+    DialMark,
+    LessonMark,
+    LevelMark,
+    RecordingMark,
+    SimulationMark,
+    StallMark,
+)
 
 if TYPE_CHECKING:
     from totemviz.recording.inputs import Inputs
+    from totemviz.tui.checkup.controller import CheckupController, ReturnToCheckup
 
 FILES_GONE = "This tab no longer has your files. To see them, open them again."
 
@@ -89,6 +98,16 @@ def _turn_dial(experiment: DialExperiment, mark: DialMark) -> None:
     experiment.select(mark.position_index)
     experiment.chain_index = mark.chain_index
     experiment.race_ns = mark.race_ns
+
+
+def load_checkup(mark: CheckupMark, controller: CheckupController) -> ReturnToCheckup:
+    """Return the callback that shows a checkup. Its screen computes the results again."""
+    from totemviz.session.checkup.checkup import Checkup  # noqa: PLC0415 - not needed for the first frame
+    from totemviz.tui.checkup.controller import ReturnToCheckup  # noqa: PLC0415 - not needed for the first frame
+
+    checkup = Checkup(mark.cluster, mark.previous_cluster, controller.store)
+    chosen = next((row for row in checkup.rows if row.situation.name == mark.chosen), None)
+    return ReturnToCheckup(controller, checkup, chosen)
 
 
 def replay_level(mark: LevelMark, paths: Sequence[str]) -> Game:

@@ -47,7 +47,19 @@ class DialMark(_Part, frozen=True):
     position_index: int
     chain_index: int
     race_ns: int | None
-    origin: StallMark | DialMark | None
+    origin: OriginMark | None
+
+
+class CheckupMark(_Part, frozen=True):
+    """A `Checkup` without its results. `chosen` names the situation that the visitor has selected, or is ""."""
+
+    cluster: Scenario
+    previous_cluster: Scenario | None
+    chosen: str
+
+
+type OriginMark = StallMark | DialMark | CheckupMark
+"""A screen that opens other things, and that Escape returns to."""
 
 
 class LevelMark(_Part, frozen=True):
@@ -77,7 +89,7 @@ class SimulationMark(_Part, frozen=True):
         saved_run: The scenario with its branches and its talk.
         demo_end_ns: See `Session`.
         conclusion: See `Workspace`.
-        origin: The screen that Escape returns to, if the simulation is an excerpt from it.
+        origin: The screen that Escape returns to, if it has opened the simulation.
         talk_place: The indexes of the chapter and of the step that were presented last, if any.
         autosave: The path of the autosave that the simulation continues, or "".
         link: The URL fragment that has opened the simulation, or "" if there is none or the simulation has changed.
@@ -87,7 +99,7 @@ class SimulationMark(_Part, frozen=True):
     position: Position
     demo_end_ns: int
     conclusion: str
-    origin: StallMark | DialMark | None
+    origin: OriginMark | None
     talk_place: tuple[int, int] | None
     has_unsaved_talk: bool
     autosave: str
@@ -110,6 +122,7 @@ class LessonMark(_Part, frozen=True):
         reread_page: The earlier page that the learner is rereading, if any.
         free_play: The learner's own run, if the lesson is suspended for it.
         live: The run of a step that has a screen of its own.
+        origin: The screen that Escape returns to, if it has opened the lesson.
     """
 
     name: str
@@ -121,10 +134,11 @@ class LessonMark(_Part, frozen=True):
     is_in_free_play: bool
     free_play: Scenario | None
     live: StallMark | DialMark | None
+    origin: OriginMark | None = None
 
 
 type SessionMark = SimulationMark | RecordingMark | LessonMark
-type ScreenMark = StallMark | DialMark | LevelMark
+type ScreenMark = OriginMark | LevelMark
 
 
 class Bookmark(msgspec.Struct, frozen=True):

@@ -16,13 +16,14 @@ export const SIMULATOR_HASH = "#simulator";
  * - `problem`: The message to show if the command fails, because its own message gives advice for a shell.
  */
 export function parseLink(hash) {
-    const [, kind, name] = hash.match(/^#(lesson|dial|stall|recording|run|play|simulator|resume|file)\b=?(.*)/) ?? [];
+    const [, kind, name] = hash.match(/^#(lesson|dial|stall|checkup|recording|run|play|simulator|resume|file)\b=?(.*)/) ?? [];
     return kind && { hash, command: [], menu: MENUS[kind], ...interpret(kind, name) };
 }
 
 function interpret(kind, name) {
     if (kind === "run") return { command: name ? ["run", "--", name] : ["run"] };
     if (kind === "stall") return { command: ["stall"] };
+    if (kind === "checkup") return { menu: "cluster" }; // The address doesn't have the cluster, so ask for it.
     if (kind === "resume") return { command: ["--resume"] };
     if (kind === "file") return { notice: "This tab doesn't have your files. To see them, open them again." };
     if (!name || !(kind in MENUS)) return {};
