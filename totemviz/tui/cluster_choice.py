@@ -51,11 +51,9 @@ def _offer_repeat(
 ) -> None:
     """Ask whether to repeat the faults on the changed cluster, run its checkup, or start it without the faults."""
     return_to_origin = workspace.return_to_origin
-    is_own_work = workspace.has_own_session
 
     def keep_origin() -> None:
         workspace.return_to_origin = return_to_origin
-        workspace.is_own_work = is_own_work
 
     items: list[MenuItem[Callable[[], None]]] = [
         MenuItem(partial(open_checkup, cluster), "Run a checkup", "Try everyday faults on the changed cluster."),
@@ -135,7 +133,6 @@ def _start(workspace: Workspace, simulation: Simulation, job: Job[object], on_op
         workspace.open(simulation, boot=False)
         assert workspace.autosaver is not None
         workspace.autosaver.keeps_unchanged = True
-        workspace.is_own_work = True
         if previous is not None and not previous.error:
             workspace.screen.notify(f"To return to the previous run, press {workspace.keymap.describe('resume')}.")
         on_opened()

@@ -11,8 +11,8 @@ from totemviz.session.runs.background import BackgroundRuns
 from totemviz.session.runs.series import RunSeries
 from totemviz.tui.terminal.delayed_call import call_after_delay
 
-SLICE_S = 0.015
-"""How long a simulation runs before the screen handles input again."""
+SLICE_S = 0.03 if sys.platform == "emscripten" else 0.015
+"""How long a simulation runs before the screen handles input again. A browser's longer gaps need longer slices."""
 
 SLICE_GAP_S = 0.005 if sys.platform == "emscripten" else 0.001
 """The pause between time slices. Pyodide ignores delays of 2 ms or less, so they leave no time to handle input."""

@@ -16,8 +16,7 @@ In the browser:
 - `site/page.js` runs on every page, and loads the simulator or the log analyzer on demand.
 - The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `textual_driver` connects
   Textual to the xterm.js terminal in `site/app.js`. `html_panels` also renders lessons and dialogs as HTML, so that
-  they work with a touch screen and a screen reader. `site/links.js` opens what a URL names. `checkup_types` keeps the
-  checkup out of the first download.
+  they work with a touch screen and a screen reader. `site/links.js` opens what a URL names.
 - The log analyzer runs in `site/analyzer-worker.js`, on the inputs that `site/report.js` collects. `log_analyzer` and
   `timeline_picture` render its results as HTML.
 - A reload, Back, and the header's links return to the same place. `site/tab.js` keeps a record for each entry in the

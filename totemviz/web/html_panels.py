@@ -25,6 +25,7 @@ from textual.widgets import Input, Label, OptionList, Static
 from totemviz.activities.dials.text import describe_position
 from totemviz.activities.stall.text import describe_run
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.tui.checkup_types import is_checkup_screen
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.dial.screen import START_BUTTON, DialScreen
 from totemviz.tui.faults.menu import NodeButton
@@ -39,7 +40,6 @@ from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 from totemviz.tui.widgets.footer import PAIR_SYMBOLS, KeyFooter
 from totemviz.tui.widgets.link_dialog import LinkField
-from totemviz.web.checkup_types import is_checkup_screen
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp

@@ -25,7 +25,9 @@ def build_report(checkup: Checkup) -> Report:
         ReportSection("What helped", remedies or (ReportItem(text.describe_lack_of_remedies(checkup)),)),
         *groups,
         make_bullet_section("The cluster", filter(None, [*cluster, text.describe_differences(checkup)])),
-        make_bullet_section("What was tried", list_method(checkup)),
+        make_bullet_section(
+            "What was tried", [text.METHOD, text.FENCING_DEFINITION, *text.list_caveats(checkup).describe()]
+        ),
     )
     return Report(
         headline=text.describe_headline(checkup),
@@ -40,11 +42,6 @@ def list_disks(checkup: Checkup) -> list[str]:
     """Return a phrase for each kind of disk, such as `pve1 and pve2: PLP SSD, ZFS`."""
     disks = describe_disks(checkup.simulated_cluster)
     return [f"{name_nodes(names)}: {disk}" for disk, names in group_by(disks, disks.get).items()]
-
-
-def list_method(checkup: Checkup) -> list[str]:
-    """Return paragraphs that say what was tried, what was assumed, and what isn't modeled."""
-    return [text.METHOD, text.FENCING_DEFINITION, *text.list_caveats(checkup).describe()]
 
 
 def iter_warnings(checkup: Checkup) -> Iterator[str]:

@@ -170,7 +170,7 @@ def _build_row(checkup: Checkup, row: Row, width: int, *, is_selected: bool) -> 
     result = text.describe_result(row)
     before = text.describe_previous_result(checkup, row)
     tone = Tone.TEXT if text.get_reach(row) is Reach.EXPECTED else choose_tone(row)
-    if not before:
+    if not before or (before == result and row.worst is None):
         spans = [(result, tone)]
     elif before == result:
         spans = [(result, tone), ("(as before)", Tone.FAINT)]

@@ -21,6 +21,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.storage.serialize import serialize_session
 from totemviz.session.storage.share_strings import SHARE_URL_FRAGMENT
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.checkup_types import is_checkup_screen, is_return_to_checkup
 from totemviz.tui.dial.controller import ReturnToDial
 from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.puzzle.screen import PuzzleScreen
@@ -41,7 +42,6 @@ from totemviz.web.bookmarks.schema import (
     SimulationMark,
     StallMark,
 )
-from totemviz.web.checkup_types import is_checkup_screen, is_return_to_checkup
 
 if TYPE_CHECKING:
     from totemviz.session.checkup.checks import Row
@@ -89,9 +89,8 @@ class Bookmarker:
         screen = self._mark_screen()
         has_start_screen = any(isinstance(each, StartScreen) for each in app.screen_stack)
         is_covered = screen is not None or has_start_screen
-        # Nothing leads back to an excerpt that the visitor has left. A checkup's sandbox or lesson isn't an excerpt.
-        is_excerpt = workspace.return_to_origin is not None and workspace.session.demo_end_ns >= 0
-        has_session = workspace.has_session and not (is_covered and is_excerpt)
+        # Nothing leads back to an excerpt that the visitor has left.
+        has_session = workspace.has_own_session if is_covered else workspace.has_session
         if not (has_session or is_covered):
             return None
         session = self.mark_session() if has_session else None

@@ -1,6 +1,6 @@
-"""Recognizes the objects of a checkup without importing their classes, which would add them to the `start` bundle.
+"""Recognizes the objects of a checkup without importing their classes, which would slow down the website's start.
 
-Until the visitor has opened a checkup, its modules aren't loaded, so no such object can exist.
+Until the user has opened a checkup, its modules aren't loaded, so no such object can exist.
 """
 
 import sys
