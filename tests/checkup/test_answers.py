@@ -14,7 +14,6 @@ from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.model.outcomes.outcome import format_time
 from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.checkup.text import describe_result
-from totemviz.session.storage.share_strings import SHARE_STRING_PREFIX
 
 pytestmark = pytest.mark.slow
 
@@ -121,7 +120,9 @@ def test_each_remedy_agrees_with_a_checkup_of_the_changed_cluster(name, exhausti
         fresh.rows = [get_row(fresh, row.name) for row in rows]
         complete(fresh)
         assert [row.result for row in rows] == list(map(describe_result, fresh.rows))
-        assert not any(SHARE_STRING_PREFIX in row.command for row in rows)
+        if exhaustive:
+            assert_agrees_with_run(rows[0])
+        assert all(row.command for row in rows)
 
 
 @pytest.mark.nightly

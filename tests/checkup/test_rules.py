@@ -11,7 +11,10 @@ from totemviz.session.checkup import text
 from totemviz.session.checkup.checkup import Checkup, Stage
 from totemviz.session.checkup.findings import Harm, Reach, find_harm
 from totemviz.session.checkup.situations import load_situations
+from totemviz.session.cluster_facts import list_settings
+from totemviz.session.storage.last_cluster import load_last_cluster
 from totemviz.sim.scenario import ClusterSpec, generate_proxmox_conf
+from totemviz.tui.cluster_choice import remember_cluster
 
 ALL = ("pve1", "pve2", "pve3")
 NO_QUORUM = {"without_quorum_s": {"pve2": 60}}
@@ -37,6 +40,7 @@ def finish(row, **changes):
         ({"fenced": ("pve1",)}, ["pve1"], (Reach.EXPECTED, Harm.FENCED, ("pve1",))),
         ({"fenced": ("pve1", "pve2")}, ["pve1"], (Reach.SPREADS, Harm.FENCED, ("pve1", "pve2"))),
         ({"fenced": ("pve1",), **NO_QUORUM}, ["pve1"], (Reach.SPREADS, Harm.NO_QUORUM, ("pve2",))),
+        ({"without_quorum_s": {"pve1": 9, "pve2": 9}}, ["pve1"], (Reach.SPREADS, Harm.NO_QUORUM, ("pve1", "pve2"))),
         (CLOSE_CALL, [], (Reach.SPREADS, Harm.CLOSE_CALL, ("pve2",))),
         ({"states_s": {"off": dict.fromkeys(ALL, 60)}}, ALL, (Reach.NO_NODE_LEFT, Harm.OFFLINE, ALL)),
         ({"states_s": {"pmxcfs_blocked": {"pve3": 118}}}, ["pve3"], (Reach.EXPECTED, Harm.HANG, ("pve3",))),
@@ -120,10 +124,71 @@ def test_row_is_provisional_and_then_has_a_count_only_if_its_runs_disagree():
     assert "(" not in text.describe_result(finish(get_row(checkup, "backup"), **CLOSE_CALL))
 
 
-def test_node_with_the_most_votes_fails():
-    text = generate_proxmox_conf(3).replace("nodeid: 3\n    quorum_votes: 1", "nodeid: 3\n    quorum_votes: 2")
-    cluster = replace(make_cluster(ClusterOptions()), cluster=ClusterSpec(conf_text=text))
-    assert get_row(Checkup(cluster), "power-loss").checks[0].faults == ("power_loss node=3",)
+def test_row_opens_its_longest_hang_and_gives_the_range_and_the_downtime():
+    row = get_row(create_checkup(ha=False), "backup")
+    (check,) = row.checks
+    for hang_s in (53, 81, 57, *[2] * 5):
+        states_s = {"pmxcfs_blocked": {"pve3": hang_s}}
+        check.add_run(make_outcome(longest_hang_s=hang_s, states_s=states_s, downtime_s={"vm:130": 70}))
+    assert check.worst_run is check.runs[1]
+    assert all(fact in text.describe_result(row) for fact in ("53 to 81 s", "70 s", "3 of 8"))
+
+
+def test_change_is_judged_by_the_kinds_of_harm():
+    checkup = Checkup(make_cluster(ClusterOptions(links=2)), make_cluster(ClusterOptions()))
+    before = {"switch": FENCED, "cable": FENCED, "reboot": NO_QUORUM}
+    after = {"cable": FENCED, "reboot": {"without_quorum_s": {"pve2": 99}}, "backup": CLOSE_CALL}
+    for name, row in checkup.previous_rows.items():
+        finish(row, **before.get(name, {}))
+    assert checkup.compare_rows() is None
+    for row in checkup.rows:
+        finish(row, **after.get(row.situation.name, {}))
+    assert checkup.compare_rows() == ([get_row(checkup, "switch")], [get_row(checkup, "backup")])
+
+
+def test_hidden_address_does_not_take_the_name_of_another_node():
+    text = generate_proxmox_conf(2).replace("name: pve1", "name: node2").replace("name: pve2", "")
+    cluster = replace(make_cluster(ClusterOptions(nodes=2)), cluster=ClusterSpec(conf_text=text))
+    assert [node.name for node in Checkup(cluster).conf.nodes] == ["node2", "node3"]
+
+
+def edit_conf(node_count, old, new):
+    spec = ClusterSpec(conf_text=generate_proxmox_conf(node_count).replace(old, new))
+    return Checkup(replace(make_cluster(ClusterOptions(nodes=node_count)), cluster=spec))
+
+
+def test_node_with_the_most_votes_fails_and_its_reboot_is_no_excuse():
+    checkup = edit_conf(2, "nodeid: 2\n    quorum_votes: 1", "nodeid: 2\n    quorum_votes: 2")
+    row = finish(get_row(checkup, "reboot"), fenced=("pve1",))
+    assert (row.worst.hit, text.get_reach(row)) == (["pve2"], Reach.SPREADS)
+    assert "votes 1+2" in list_settings(checkup.cluster)
+
+
+def test_node_with_local_guest_disks_fails():
+    cluster = make_cluster(ClusterOptions())
+    checkup = Checkup(replace(cluster, ha=replace(cluster.ha, local_disks=(2,))))
+    assert [get_row(checkup, name).checks[0].hit for name in ("power-loss", "hung-disk")] == [["pve2"], ["pve2"]]
+
+
+def test_qdevice_replaces_two_node_after_a_split_brain():
+    checkup = edit_conf(2, "corosync_votequorum", "corosync_votequorum\n  two_node: 1")
+    row = finish(get_row(checkup, "cable"), states_s={"split_brain": {"cluster": 100}})
+    _, qdevice = checkup.list_attempts(row)
+    quorum = qdevice.after.checks[0].conf.quorum
+    assert (quorum.device, quorum.two_node) == (1, False)
+    assert "split brain" in text.describe_result(row)
+
+
+def test_nodes_write_in_the_background_even_if_an_old_run_did_not():
+    cluster = replace(make_cluster(ClusterOptions(ha=False)), idle_writes=False)
+    assert get_row(Checkup(cluster), "backup").checks[0].scenario.has_idle_lrm
+
+
+def test_switches_of_the_simulator_are_named_but_not_remembered():
+    cluster = make_cluster(ClusterOptions(nodes=2, host_model="article", without=("quorum",)))
+    assert list_settings(cluster)[-2:] == ["article model", "without quorum"]
+    remember_cluster(None, cluster)
+    assert load_last_cluster()[0] == make_cluster(ClusterOptions(nodes=2))
 
 
 def test_each_situation_names_a_lesson_and_can_be_disarmed_if_it_says_so():

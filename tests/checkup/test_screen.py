@@ -98,6 +98,8 @@ async def test_key_stops_the_checkup_and_space_continues_it(key, monkeypatch):
         assert not screen.is_computing
         assert not any(check.has_run_in_progress for check in screen.checkup.list_checks())
         assert not screen.checkup.is_final
+        await user.press("enter", "escape")
+        assert not user.app.screen.is_computing
         monkeypatch.undo()
         await user.press("space")
         assert (await wait_for_checkup(user)).is_complete
@@ -115,6 +117,21 @@ async def test_before_is_always_the_previous_checkup():
         assert checkup.differences == ["token timeout 3 s → token timeout 9 s"]
         assert checkup.previous_cluster == make_cluster(first._replace(ha=False))
         assert load_last_cluster()[0] == checkup.cluster
+
+
+async def test_dialog_follows_the_latest_checkup_after_a_visit_to_the_sandbox():
+    first = make_cluster(ClusterOptions(nodes=1))
+    async with drive(create_app(ClusterOptions(nodes=1)), (80, 24)) as user:
+        await user.press("x")
+        await user.wait_until(lambda: user.app.screen is user.simulator)
+        await user.command("cluster")
+        await user.press("down", "right", "enter")
+        second = await wait_for_checkup(user)
+        assert second.previous_cluster == first
+        await user.press("escape")
+        await user.click_text("my cluster")
+        await user.press("enter")
+        assert user.app.screen.checkup.cluster == second.cluster == load_last_cluster()[0]
 
 
 async def test_app_saves_the_page_and_keeps_an_existing_file(tmp_path, monkeypatch):
@@ -151,6 +168,6 @@ async def test_job_a_from_the_start_screen_to_the_saved_page(tmp_path, monkeypat
             assert text.describe_result(row) in user.text
             assert text.describe_story(row) in " ".join(user.text.split())
             await user.press("down")
-        assert all(text.describe_change(checkup, remedy.change) in user.text for remedy in checkup.rank_remedies())
+        assert all(word in user.text for word in ("redundant link", "QDevice,", "disk in pve4", "disarming"))
         await user.press("ctrl+s", "enter")
         await user.wait_until((tmp_path / "checkup.html").exists)

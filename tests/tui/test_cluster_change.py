@@ -34,7 +34,7 @@ def plan(cluster: Scenario, *actions: do.Intervention) -> Simulation:
 async def change_cluster(user: User, cluster: Scenario) -> list[Scenario]:
     """Choose a cluster in the dialog, and return the list that collects the clusters of all checkups."""
     checkups: list[Scenario] = []
-    user.app.call_later(choose_cluster, user.workspace, checkups.append)
+    user.app.call_later(choose_cluster, user.workspace, user.workspace.cluster, checkups.append)
     await user.settle()
     user.app.screen.dismiss(cluster)
     await user.settle()

@@ -1,7 +1,6 @@
 """`checkup`, which tries everyday situations on a cluster, and the form in which scripts get its results."""
 
 import os
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -20,9 +19,8 @@ from totemviz.session.checkup import text
 from totemviz.session.checkup.changes import BETTER_DISK, Change
 from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Checkup, Remedy
-from totemviz.session.checkup.report import build_report
+from totemviz.session.checkup.report import build_report, iter_warnings
 from totemviz.session.cluster_facts import describe_disks, extract_cluster
-from totemviz.session.storage.share_strings import encode_share_string
 from totemviz.sim.scenario import Scenario
 
 
@@ -40,6 +38,8 @@ class SituationResult(msgspec.Struct, frozen=True, kw_only=True):
         is_final: Whether all runs have finished.
         faults: The faults, as for `simulate`.
         command: The `totemviz run` command that simulates the situation. With `--headless`, it prints the same verdict.
+            It is None if options can't select the cluster, as for a saved run with faults of its own, or a share
+            string, which might contain addresses and keys.
         outcome: The first run and the verdict over all runs. Each run ends as soon as the cluster has recovered.
     """
 
@@ -51,7 +51,7 @@ class SituationResult(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]
     is_final: bool
     faults: tuple[str, ...]
-    command: str
+    command: str | None
     outcome: Outcome
 
 
@@ -73,7 +73,9 @@ class CheckupResult:
     """The result of `checkup`. Printing it shows the report of `totemviz checkup`.
 
     Attributes:
-        summary: A sentence that says in how many situations the harm was worse than expected.
+        summary: A sentence that counts the situations that stopped guests, and those that harmed healthy nodes.
+        is_complete: Whether all runs have finished.
+        warnings: Why results are missing or might mislead.
         remedies: The changes that helped, beginning with the one that removed the most harm.
         situations: The situations, the worst first.
         assumptions: What the checkup has assumed.
@@ -84,6 +86,8 @@ class CheckupResult:
     def __init__(self, state: Checkup, options: ClusterOptions) -> None:
         self._state = state
         self.summary = text.describe_headline(state)
+        self.is_complete = state.is_complete
+        self.warnings = tuple(iter_warnings(state))
         self.remedies = tuple(_convert_remedy(state, remedy, options) for remedy in state.rank_remedies())
         self.situations = tuple(_convert_row(row, options) for row in state.rank_rows() if row.worst)
         self.unsupported, self.assumptions, self.not_modeled = text.list_caveats(state)
@@ -115,10 +119,11 @@ def checkup(scenario: str | os.PathLike[str] | None = None, **cluster: Any) -> C
         **cluster: The other arguments of `simulate`, such as `nodes` and `disks`, except `faults` and `shift`.
 
     Raises:
-        UserError: An argument is invalid or conflicts with another one, a file has invalid content, or a run is too
-            long to simulate.
+        UserError: An argument is invalid or conflicts with another one, or a file has invalid content.
         OSError: A file can't be read.
     """
+    if not cluster.keys().isdisjoint(("faults", "shift")):
+        raise UserError("A checkup chooses its own faults. Remove faults and shift, or use simulate.")
     options = create_options(scenario, **cluster)
     state = Checkup(extract_cluster(*build_scenario(options)))
     for _ in state.iter_runs():
@@ -138,28 +143,23 @@ def _convert_row(row: Row, options: ClusterOptions) -> SituationResult:
         nodes=check.finding.nodes,
         is_final=row.is_complete,
         faults=check.faults,
-        command=format_command(_select_cluster(check.cluster, options), check.faults),
+        command=format_command(options, check.faults) if _selects(options, check.cluster) else None,
         outcome=check.answer,
     )
 
 
-def _select_cluster(cluster: Scenario, options: ClusterOptions) -> ClusterOptions:
-    """Return `options` if they select just this cluster, and otherwise its share string.
-
-    For example, a saved run has faults of its own, and a corosync.conf that was piped in can't be read again.
-    """
-    with suppress(UserError, OSError):
-        if all(name is None or os.path.isfile(name) for name in (options.conf, options.scenario)):
-            scenario, conf = build_scenario(options)
-            is_only_cluster = not (scenario.interventions or scenario.session)
-            if is_only_cluster and _is_same(extract_cluster(scenario, conf), cluster):
-                return options
-    return ClusterOptions(encode_share_string(cluster))
-
-
-def _is_same(first: Scenario, second: Scenario) -> bool:
-    """Return whether two clusters are the same, although they might list their disks in different ways."""
-    return describe_disks(first) == describe_disks(second) and replace(first, disks=second.disks) == second
+def _selects(options: ClusterOptions, cluster: Scenario) -> bool:
+    """Return whether `totemviz run` would simulate just this cluster with these options."""
+    if not all(name is None or os.path.isfile(name) for name in (options.conf, options.scenario)):
+        return False
+    try:
+        scenario, conf = build_scenario(options)
+    except UserError, OSError:
+        return False
+    selected = extract_cluster(scenario, conf)
+    # The same disks can be listed in different ways.
+    is_same = describe_disks(selected) == describe_disks(cluster) and replace(selected, disks=cluster.disks) == cluster
+    return is_same and not (scenario.interventions or scenario.saved_session.branches[1:])
 
 
 def _convert_remedy(state: Checkup, remedy: Remedy, options: ClusterOptions) -> RemedyResult:

@@ -95,7 +95,7 @@ def open_scenario(options: ClusterOptions) -> ScenarioInput:
         OSError: A file can't be read.
     """
     base = _load_base_scenario(options)
-    scenario, conf = _apply_options(base.scenario, base.conf, options)
+    scenario, conf = apply_options(base.scenario, base.conf, options)
     # Check the faults after applying the options, because an option such as `ha` can make a fault applicable.
     _refuse_inapplicable_faults(scenario, conf, options)
     base.refuse_inapplicable_interventions(scenario, conf)
@@ -108,7 +108,7 @@ def open_scenario(options: ClusterOptions) -> ScenarioInput:
     return ScenarioInput(scenario, conf, warning=warning)
 
 
-def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
+def apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the scenario and its configuration with the options applied."""
     selection_only = ClusterOptions(options.scenario, options.conf, options.nodes, prefix=options.prefix)
     if options == selection_only:
@@ -184,7 +184,12 @@ def _load_named_scenario(name: str, options: ClusterOptions) -> ScenarioInput:
             f"{start} is neither a file nor a shared scenario, which would start with {SHARE_STRING_PREFIX} "
             "If a newer version created it, update totemviz."
         )
-    opened = open_scenario_file(find_scenario_path(name))
+    try:
+        opened = open_scenario_file(find_scenario_path(name))
+    except UserError:
+        if name.endswith(".conf") and Path(name).is_file():
+            raise UserError(f"{name} isn't a scenario. Pass a corosync.conf with {options.prefix}conf.") from None
+        raise
     if options.conf is None:
         return opened
     conf = _load_conf(options.conf)

@@ -67,7 +67,7 @@ def check_output_paths(request: ExportOptions, images: SvgOptions, inputs: list[
     for name in (request.out, request.slides, request.pcap, *images.paths, *database_names):
         if name is None:
             continue
-        _protect_inputs(name, inputs)
+        protect_inputs(name, inputs)
         check_output_path(name, overwrite=request.force)
         path = Path(name).resolve()
         if path in seen:
@@ -83,7 +83,7 @@ def check_output_paths(request: ExportOptions, images: SvgOptions, inputs: list[
             raise UserError(f"{request.logs} already contains log files. Use a different directory, or add --force.")
 
 
-def _protect_inputs(output: str, inputs: list[str]) -> None:
+def protect_inputs(output: str, inputs: list[str]) -> None:
     """Raise `UserError` if writing `output` would overwrite an input file or a file in an input directory."""
     if not os.path.isfile(output):
         return

@@ -3,7 +3,9 @@
 A *cluster* is a scenario that includes its corosync.conf and has no faults, as from `extract_cluster`.
 """
 
-from msgspec.structs import replace
+from collections.abc import Iterator
+
+from msgspec.structs import fields, replace
 
 from totemviz.formatting import format_count
 from totemviz.grouping import group_by
@@ -29,6 +31,36 @@ def list_facts(cluster: Scenario) -> list[str]:
         "no QDevice" if conf.quorum.device is None else "QDevice",
         f"token timeout {format_token_timeout(conf)}",
     ]
+
+
+def list_settings(cluster: Scenario) -> list[str]:
+    """Return `list_facts`, followed by the unusual settings that affect a result but aren't in the cluster dialog."""
+    conf = build_cluster_conf(cluster)
+    settings = list_facts(cluster)
+    if conf.quorum.two_node:
+        settings.append("two_node")
+    if any(node.votes != 1 for node in conf.nodes):
+        settings.append(f"votes {'+'.join(str(node.votes) for node in conf.nodes)}")
+    if names := [conf.node(nodeid).name for nodeid in cluster.ha.local_disks]:
+        settings.append(f"local guest disks on {name_nodes(names)}")
+    return [*settings, *iter_model_settings(cluster)]
+
+
+def iter_model_settings(scenario: Scenario) -> Iterator[str]:
+    """Yield a phrase, such as "article model", for each setting of the simulator itself that isn't the default."""
+    default = Scenario()
+    if scenario.network != default.network:
+        yield "custom network"
+    if scenario.host_model != default.host_model:
+        yield f"{scenario.host_model} model"
+    if scenario.seed != default.seed:
+        yield f"seed {scenario.seed}"
+    for switches in (scenario.rules, scenario.quirks, scenario.pmxcfs_quirks):
+        for field in fields(switches):
+            if field.default and not getattr(switches, field.name):
+                yield f"without {field.name}"
+    if scenario.old_bugs:  # A run from an earlier version has several, and their names would fill the line.
+        yield f"with {format_count(len(scenario.old_bugs), 'old bug')}"
 
 
 def format_token_timeout(conf: CorosyncConf) -> str:

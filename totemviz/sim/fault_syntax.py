@@ -16,7 +16,9 @@ from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, Inte
 from totemviz.sim.interventions.base import QNETD
 
 _NODE_ID = re.compile(r"[0-9]{1,11}")
-_SINGLE_NODE_FIELDS = ("node", "source", "target")
+SINGLE_NODE_FIELDS = ("node", "source", "target")
+"""The fields in which an intervention names a single node."""
+
 _SEVERAL_NODES_ADVICE = "Give the whole action once for each node."
 
 
@@ -57,7 +59,7 @@ def split_fault(text: str) -> tuple[type[Intervention], dict[str, object]]:
 def add_field(fields: dict[str, object], name: str, value: object) -> None:
     """Add a field to those that the user has given so far, or raise `UserError` if it is already among them."""
     if name in fields:
-        advice = _SEVERAL_NODES_ADVICE if name in _SINGLE_NODE_FIELDS else "Give each field only once."
+        advice = _SEVERAL_NODES_ADVICE if name in SINGLE_NODE_FIELDS else "Give each field only once."
         raise UserError(f"The field {name!r} is repeated. {advice}")
     fields[name] = value
 
@@ -135,7 +137,7 @@ def _check_field_names(action_type: type[Intervention], names: Collection[str]) 
 
 def _convert_value(field: str, value: object, nodes: Collection[NodeInfo]) -> object:
     """Convert the forms of a value that a scenario file doesn't accept, such as the letter of a node."""
-    if field in _SINGLE_NODE_FIELDS:
+    if field in SINGLE_NODE_FIELDS:
         if len(split_node_list(str(value))) > 1:
             raise UserError(f"The field {field!r} takes only one node. {_SEVERAL_NODES_ADVICE}")
         return _find_endpoint(str(value), nodes)

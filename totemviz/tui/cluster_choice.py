@@ -4,6 +4,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from msgspec.structs import replace
+
 from totemviz.errors import UserError
 from totemviz.formatting import format_count
 from totemviz.jobs import Job
@@ -20,10 +22,10 @@ from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem
 from totemviz.tui.workspace.state import Workspace
 
 
-def choose_cluster(workspace: Workspace, open_checkup: Callable[[Scenario], None]) -> None:
+def choose_cluster(workspace: Workspace, initial: Scenario | None, open_checkup: Callable[[Scenario], None]) -> None:
     """Let the user choose a cluster, and then remember it and open its checkup.
 
-    The dialog begins with the workspace's cluster, or else with the last one. If the user changes the cluster of a
+    The dialog begins with the `initial` cluster, or else with the remembered one. If the user changes the cluster of a
     simulation that is on the screen and has actions, a menu offers to repeat them instead.
     """
     is_over_simulation = workspace.screen.is_active and workspace.cluster is not None
@@ -36,14 +38,11 @@ def choose_cluster(workspace: Workspace, open_checkup: Callable[[Scenario], None
             _offer_repeat(workspace, cluster, change, open_checkup)
         remember_cluster(workspace, cluster)
 
-    initial = None
-    if workspace.cluster is not None:
-        initial = workspace.cluster, workspace.simulation.conf
-    else:
-        with suppress(UserError):  # `remember_cluster` reports the error, because the file then can't be replaced.
-            initial = load_last_cluster()
+    shown = None if initial is None else (initial, build_cluster_conf(initial))
+    with suppress(UserError):  # `remember_cluster` reports the error, because the file then can't be replaced.
+        shown = shown or load_last_cluster()
     workspace.playback.pause()
-    workspace.show_dialog(ClusterDialog(initial), on_chosen)
+    workspace.show_dialog(ClusterDialog(shown), on_chosen)
 
 
 def _offer_repeat(
@@ -95,9 +94,14 @@ def _repeat(workspace: Workspace, change: ClusterChange, on_opened: Callable[[],
 
 
 def remember_cluster(workspace: Workspace, cluster: Scenario) -> None:
-    """Make a cluster the one that the dialog begins with after a restart, or warn the user that this has failed."""
+    """Make a cluster the one that the dialog begins with after a restart, or warn the user that this has failed.
+
+    The simulator's own switches aren't a part of the user's cluster, and the dialog couldn't reset them.
+    """
+    default = Scenario()
+    switches = {name: getattr(default, name) for name in ("host_model", "rules", "quirks", "pmxcfs_quirks")}
     try:
-        save_last_cluster(cluster)
+        save_last_cluster(replace(cluster, **switches))
     except UserError as error:
         workspace.screen.notify(f"This cluster won't be remembered. {error}", severity="warning", markup=False)
 

@@ -165,7 +165,7 @@ def _render_checkup(screen: CheckupScreen) -> dict[str, Any]:
         "lessonInfo": {},
         "lesson": "",
         "controls": ["x", "enter", "escape"] if screen.checkup.is_final else ["space", "x", "enter", "escape"],
-        "buttonLabels": {"space": "Continue" if screen.is_stopped else "Stop", "x": "Sandbox"},
+        "buttonLabels": {"space": "Continue" if screen.checkup.is_stopped else "Stop", "x": "Sandbox"},
         "screenButtons": buttons,
     }
 

@@ -9,7 +9,7 @@ from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
-from totemviz.activities.dials.own_cluster import NODE_FIELDS, move_to_cluster
+from totemviz.activities.dials.own_cluster import move_to_cluster
 from totemviz.activities.event_patterns import LessonFieldError
 from totemviz.errors import UserError, suggest_names
 from totemviz.events.events import format_cluster_size
@@ -23,6 +23,7 @@ from totemviz.sanitize import escape_controls
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.storage.cluster_differences import iter_cluster_differences
 from totemviz.sim.conf_edits import find_totem_key_error
+from totemviz.sim.fault_syntax import SINGLE_NODE_FIELDS
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, WriteFile
 from totemviz.sim.interventions.base import find_unknown_node_error
@@ -375,7 +376,7 @@ def _name_target(actions: Iterable[AnyIntervention], conf: CorosyncConf) -> str:
     """Return the label of the node that the actions target, or "" unless there is exactly one such node."""
     nodeids: list[object] = []
     for action in actions:
-        nodeids += [getattr(action, name, None) for name in NODE_FIELDS]
+        nodeids += [getattr(action, name, None) for name in SINGLE_NODE_FIELDS]
         nodeids += getattr(action, "nodes", ())
     labels = [node.label for node in build_node_infos(conf) if node.nodeid in nodeids]
     return labels[0] if len(labels) == 1 else ""

@@ -7,11 +7,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from totemviz.errors import UserError
+from totemviz.events.status import State
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.checkup.checks import Check, Row
 from totemviz.session.checkup.findings import Harm, Reach
-from totemviz.session.checkup.situations import ChangeKind, Situation, get_disk_kind
-from totemviz.session.cluster_edits import edit_cluster, read_settings
+from totemviz.session.checkup.situations import ChangeKind, Situation
+from totemviz.session.cluster_edits import edit_cluster, get_storage, read_settings
 from totemviz.sim.scenario import Scenario
 
 BETTER_DISK = "ssd-plp"
@@ -65,7 +66,8 @@ def _applies(change: Change, check: Check) -> bool:
             # The manual advises against a QDevice for an odd number of nodes (`pvecm.adoc`, Supported Setups).
             is_recommended = len(conf.nodes) % 2 == 0 and all(node.votes == 1 for node in conf.nodes)
             is_missing = is_recommended and conf.quorum.device is None
-            return is_missing and not set(check.hit).issuperset(run.without_quorum_s)
+            has_lost_quorum = not set(check.hit).issuperset(run.without_quorum_s)
+            return is_missing and (has_lost_quorum or State.SPLIT_BRAIN in run.states_s)
         case "disk":
             return bool(change.nodeids)
         case "disarm":
@@ -75,6 +77,6 @@ def _applies(change: Change, check: Check) -> bool:
 def _list_slow_nodes(row: Row, worst: Check, cluster: Scenario) -> tuple[int, ...]:
     """Return the nodes whose kind of disk made the harm reach as far as in the worst check."""
     harmed = [check.cast["disk"] for check in row.checks if check.finding.reach is worst.finding.reach]
-    kinds = {get_disk_kind(cluster, node.nodeid) for node in harmed}
-    nodeids = [node.nodeid for node in worst.conf.nodes if get_disk_kind(cluster, node.nodeid) in kinds]
+    kinds = {get_storage(cluster, node.nodeid) for node in harmed}
+    nodeids = [node.nodeid for node in worst.conf.nodes if get_storage(cluster, node.nodeid) in kinds]
     return tuple(nodeid for nodeid in nodeids if cluster.get_disk_profile(nodeid).name != BETTER_DISK)

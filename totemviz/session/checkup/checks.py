@@ -65,7 +65,8 @@ class Check(RunSeries[Outcome]):
         super().add_run(run)
         hit_votes = sum(self.cast[role].votes for role in self.situation.hits)
         all_votes = self.conf.node_votes + (self.conf.quorum.device or 0)
-        gives_up_majority = self.situation.is_planned and 2 * hit_votes > all_votes
+        is_majority = 2 * hit_votes > all_votes and 2 * len(self.hit) > len(self.conf.nodes)
+        gives_up_majority = self.situation.is_planned and is_majority
         self.findings.append(find_harm(run, self.hit, gives_up_majority=gives_up_majority))
 
     @property
@@ -98,9 +99,10 @@ class Check(RunSeries[Outcome]):
         return conclude(self.scenario, self.runs)
 
     @property
-    def agreeing_count(self) -> int:
-        """The number of runs that had the same kind of harm as the worst run."""
-        return [finding.level for finding in self.findings].count(self.finding.level)
+    def similar_runs(self) -> list[tuple[Outcome, Finding]]:
+        """The runs that had the same kind of harm as the worst one, each with its finding."""
+        level = self.finding.level
+        return [(run, finding) for run, finding in zip(self.runs, self.findings, strict=True) if finding.level == level]
 
 
 class Row(NamedTuple):
@@ -113,7 +115,7 @@ class Row(NamedTuple):
     def worst(self) -> Check | None:
         """The check with the worst finding, or None until a run has finished."""
         started = (check for check in self.checks if check.runs)
-        return max(started, key=lambda check: check.finding.rank, default=None)
+        return max(started, key=lambda check: check.finding.severity, default=None)
 
     @property
     def is_final(self) -> bool:

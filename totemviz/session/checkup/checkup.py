@@ -1,11 +1,15 @@
 """The state of a checkup: its rows, the changes that were tried, and the order of the remaining runs."""
 
-import ipaddress
 from collections.abc import Generator
+from contextlib import suppress
 from enum import IntEnum
+from itertools import count
 from statistics import fmean
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from totemviz.errors import SimulationLimitError
 from totemviz.grouping import group_by
 from totemviz.model.outcomes.close_calls import MAX_RUNS, is_close_call
 from totemviz.model.outcomes.outcome import Outcome
@@ -77,7 +81,8 @@ class Checkup:
         store: The checks that can be reused, or None.
 
     Attributes:
-        simulated_cluster: The cluster with other names for any nodes that are named after their IP address.
+        simulated_cluster: The cluster with the background writes of real nodes, and without addresses as node names.
+        is_stopped: Whether the user has stopped the computation in the app.
         rows: The situations that can occur in the cluster, in the order of their file.
         differences: How the cluster differs from the previous one, as from `list_changes`.
         previous_rows: The rows of the previous cluster, by the name of their situation.
@@ -88,15 +93,16 @@ class Checkup:
     ) -> None:
         self.cluster = cluster
         self.previous_cluster = previous_cluster
-        self.simulated_cluster = _hide_addresses(cluster)
+        self.simulated_cluster = _prepare(cluster)
         self.conf = build_cluster_conf(self.simulated_cluster)
+        self.is_stopped = False
         self._store = store or CheckStore()
         self._attempts: dict[str, list[Attempt]] = {}
         self.rows = self._create_rows(self.simulated_cluster)
         self.differences: list[str] = []
         self.previous_rows: dict[str, Row] = {}
         if previous_cluster is not None:
-            before = _hide_addresses(previous_cluster)
+            before = _prepare(previous_cluster)
             self.differences = list_changes(before, self.simulated_cluster)
             self.previous_rows = {row.situation.name: row for row in self._create_rows(before)}
 
@@ -108,10 +114,11 @@ class Checkup:
         """Return the changes that are tried for a row. There are none until the row is complete."""
         name = row.situation.name
         if name not in self._attempts and row.is_complete:
-            self._attempts[name] = [
+            attempts = (
                 Attempt(change, row, self._store.create_row(change.apply_to_situation(row.situation), changed))
                 for change, changed in iter_changes(row, self.simulated_cluster)
-            ]
+            )
+            self._attempts[name] = [attempt for attempt in attempts if attempt.after.checks]
         return self._attempts.get(name, [])
 
     def list_all_attempts(self) -> list[Attempt]:
@@ -120,13 +127,26 @@ class Checkup:
 
     def rank_rows(self) -> list[Row]:
         """Return the rows, the worst first. Those without a result come last."""
-        return sorted(self.rows, key=lambda row: row.worst.finding.rank if row.worst else (), reverse=True)
+        return sorted(self.rows, key=lambda row: row.worst.finding.severity if row.worst else (), reverse=True)
 
     def rank_remedies(self) -> list[Remedy]:
         """Return the changes that have helped, beginning with the one that removed the most harm."""
         helpful = [attempt for attempt in self.list_all_attempts() if attempt.has_helped]
         remedies = (Remedy(*group) for group in group_by(helpful, lambda attempt: attempt.change).items())
         return sorted(remedies, key=lambda remedy: remedy.benefit, reverse=True)
+
+    def compare_rows(self) -> tuple[list[Row], list[Row]] | None:
+        """Return the rows with a lesser and with a worse kind of harm than before, or None until both are known."""
+        if not self.previous_rows or not all(row.is_complete for row in (*self.rows, *self.previous_rows.values())):
+            return None
+        better, worse = [], []
+        for row in self.rank_rows():
+            before = _get_level(self.previous_rows.get(row.situation.name))
+            if _get_level(row) < before:
+                better.append(row)
+            elif _get_level(row) > before:
+                worse.append(row)
+        return better, worse
 
     def list_checks(self) -> list[Check]:
         """Return all checks that are known so far, the most urgent first.
@@ -169,26 +189,32 @@ class Checkup:
         return Stage.CHANGES, fmean(shares or [1])
 
     def iter_runs(self) -> Generator[Outcome]:
-        """Compute the missing runs on all CPUs, and yield each one. See `run_trials` for the possible exceptions."""
+        """Compute the missing runs on all CPUs, and yield each one. Raise `UserError` if a child process has died."""
         while waiting := self.list_waiting_checks():
-            yield from complete_due_runs(waiting)
+            with suppress(SimulationLimitError):  # That check now has an error, and the others continue.
+                yield from complete_due_runs(waiting)
+
+
+def _get_level(row: Row | None) -> tuple[Reach, Harm]:
+    """Return the kind of harm of a complete row. A situation that can't occur does no harm."""
+    return (Reach.NO_HARM, Harm.NONE) if row is None or row.worst is None else row.worst.finding.level
+
+
+def _prepare(cluster: Scenario) -> Scenario:
+    # Older saved runs have no background writes without HA, so no disk fault would have an effect.
+    has_ha = cluster.has_ha(build_cluster_conf(cluster))
+    return _hide_addresses(cluster if has_ha else replace(cluster, idle_writes=True))
 
 
 def _hide_addresses(cluster: Scenario) -> Scenario:
-    """Return the cluster with a name such as `node3` for each node whose name is an IP address.
+    """Return the cluster with a name such as `node3` for each node whose name is an IP address or has a domain.
 
-    A checkup is meant to be handed on, and corosync.conf needn't name the nodes.
+    A checkup is meant to be shared, and corosync.conf needn't name the nodes. pmxcfs doesn't accept such names anyway.
     """
-    conf = build_cluster_conf(cluster)
-    unnamed = [node for node in conf.nodes if _is_address(node.name)]
-    for node in unnamed:
-        conf = copy_with_node_name(conf, node.nodeid, f"node{node.nodeid}")
-    return embed_conf(cluster, conf) if unnamed else cluster
-
-
-def _is_address(name: str) -> bool:
-    try:
-        ipaddress.ip_address(name)
-    except ValueError:
-        return False
-    return True
+    original = conf = build_cluster_conf(cluster)
+    for node in original.nodes:
+        if "." in node.name or ":" in node.name:
+            taken = {other.name for other in conf.nodes}
+            name = next(name for number in count(node.nodeid) if (name := f"node{number}") not in taken)
+            conf = copy_with_node_name(conf, node.nodeid, name)
+    return cluster if conf is original else embed_conf(cluster, conf)

@@ -39,8 +39,7 @@ class Finding(NamedTuple):
 
     Attributes:
         nodes: The names of the nodes that suffered it.
-        time_s: How long the harm lasted. For a close call, this is the time that the watchdog had left, and for a node
-            that was fenced or offline, it is the longest downtime of a guest.
+        time_s: How long a hang or a loss of quorum lasted, or the time that the watchdog had left in a close call.
         has_lost_majority: Whether healthy nodes suffered because the admin took down most of the votes.
     """
 
@@ -57,13 +56,8 @@ class Finding(NamedTuple):
 
     @property
     def severity(self) -> tuple[float, ...]:
-        """A sort key for the runs of a check. As for `totemviz run`, a run isn't worse only because it took longer."""
-        return *self.level, len(self.nodes), -self.time_s if self.harm is Harm.CLOSE_CALL else 0
-
-    @property
-    def rank(self) -> tuple[float, ...]:
-        """A sort key for checks. It ignores the guests' downtime, which depends mostly on who is the HA master."""
-        return *self.severity, 0 if self.harm in (Harm.OFFLINE, Harm.FENCED) else round(self.time_s)
+        """A sort key. It ignores the guests' downtime, which depends mostly on which node is the HA master."""
+        return *self.level, len(self.nodes), -self.time_s if self.harm is Harm.CLOSE_CALL else round(self.time_s)
 
 
 def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool) -> Finding:
@@ -72,14 +66,18 @@ def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool
     Args:
         outcome: The outcome of the run.
         hit: The names of the nodes that the situation makes fail or reboot.
-        gives_up_majority: Whether the admin takes down more than half of the votes, which no cluster can survive.
+        gives_up_majority: Whether the admin takes down most of the nodes and votes, which no cluster can survive.
     """
     if list_broken_guarantees(outcome) or State.SPLIT_BRAIN in outcome.states_s:
         return Finding(Reach.SPREADS, Harm.BROKEN_GUARANTEE, tuple(outcome.letters))
     healthy = [name for name in outcome.letters if name not in hit]
     finding = _find_worst(outcome, healthy)
-    if finding.harm is Harm.FENCED:  # Also name a node that was hit, or it would seem to have survived.
-        finding = _find_worst(outcome, outcome.letters)
+    if finding.harm in (Harm.FENCED, Harm.NO_QUORUM):  # Also name a node that was hit, or it would seem to be fine.
+        offline = outcome.states_s.get(State.OFF, {})
+        wider = _find_worst(
+            outcome, [name for name in outcome.letters if name not in offline or name in outcome.fenced]
+        )
+        finding = wider if wider.harm is finding.harm else finding
     is_short_hang = finding.harm is Harm.HANG and finding.time_s < CLOSE_CALL_S
     if finding.harm is not Harm.NONE and not is_short_hang:
         return finding._replace(has_lost_majority=True) if gives_up_majority else finding._replace(reach=Reach.SPREADS)
@@ -94,12 +92,11 @@ def _find_worst(outcome: Outcome, names: Collection[str]) -> Finding:
     def select(times_s: Mapping[str, float]) -> dict[str, float]:
         return {name: times_s[name] for name in names if name in times_s}
 
-    downtime_s = max(outcome.downtime_s.values(), default=0)
     if fenced := tuple(name for name in names if name in outcome.fenced):
-        return Finding(Reach.EXPECTED, Harm.FENCED, fenced, downtime_s)
+        return Finding(Reach.EXPECTED, Harm.FENCED, fenced)
     # What a node goes through while it shuts down and boots is a part of its outage.
     if offline := select(outcome.states_s.get(State.OFF, {})):
-        return Finding(Reach.EXPECTED, Harm.OFFLINE, tuple(offline), downtime_s)
+        return Finding(Reach.EXPECTED, Harm.OFFLINE, tuple(offline))
     margins_s = {name: left_s for name, left_s in select(outcome.watchdog_margins_s).items() if left_s < CLOSE_CALL_S}
     if margins_s:
         return Finding(Reach.EXPECTED, Harm.CLOSE_CALL, tuple(margins_s), min(margins_s.values()))

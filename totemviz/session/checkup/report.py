@@ -10,24 +10,26 @@ from totemviz.report.pve_manual import MANUAL_SECTIONS, cite_manual
 from totemviz.session.checkup import text
 from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Checkup, Remedy
-from totemviz.session.cluster_facts import describe_disks, list_facts
+from totemviz.session.checkup.findings import Reach
+from totemviz.session.cluster_facts import describe_disks, list_settings
 
 
 def build_report(checkup: Checkup) -> Report:
     """Return the cluster, the changes that helped, the situations, and the method. The report has no JSON fields."""
-    cluster = [", ".join(list_facts(checkup.simulated_cluster)), *list_disks(checkup)]
+    cluster = [", ".join(list_settings(checkup.simulated_cluster)), *list_disks(checkup)]
     remedies = tuple(_describe_remedy(checkup, *numbered) for numbered in enumerate(checkup.rank_remedies(), 1))
     groups = [
         ReportSection(text.REACH_HEADINGS[reach], tuple(_describe_row(checkup, row) for row in rows))
         for reach, rows in groupby(checkup.rank_rows(), text.get_reach)
     ]
     sections = (
-        ReportSection("What helped", remedies or (ReportItem(text.describe_lack_of_remedies(checkup)),)),
+        make_bullet_section(text.describe_effect(checkup), text.list_effects(checkup)),
+        ReportSection(
+            text.get_remedies_heading(checkup), remedies or (ReportItem(text.describe_lack_of_remedies(checkup)),)
+        ),
         *groups,
         make_bullet_section("The cluster", filter(None, [*cluster, text.describe_differences(checkup)])),
-        make_bullet_section(
-            "What was tried", [text.METHOD, text.FENCING_DEFINITION, *text.list_caveats(checkup).describe()]
-        ),
+        make_bullet_section("What was tried", [text.METHOD, text.DEFINITIONS, *text.list_caveats(checkup).describe()]),
     )
     return Report(
         headline=text.describe_headline(checkup),
@@ -45,8 +47,14 @@ def list_disks(checkup: Checkup) -> list[str]:
 
 
 def iter_warnings(checkup: Checkup) -> Iterator[str]:
-    """Yield the reasons why results are missing."""
-    yield from dict.fromkeys(check.error for check in checkup.list_checks() if check.error)
+    """Yield the reasons why results are missing, or can't be blamed on the situations."""
+    conf = checkup.conf
+    if not conf.has_quorum or 2 * (conf.node_votes + (conf.quorum.device or 0)) <= conf.expected_votes:
+        yield "With this corosync.conf, the nodes lack quorum even without a fault. Check it with totemviz lint."
+    if checkup.cluster.start.database_compressed:
+        yield "A cluster from a config.db starts without HA and without writes, so this checkup misses their harm."
+    if any(check.error for check in checkup.list_checks()):
+        yield "Some runs were too long to simulate, so this checkup might miss harm or a change that helps."
     if not checkup.is_final:
         yield "This checkup isn't finished, so it might miss harm or a change that helps."
 
@@ -63,4 +71,6 @@ def _describe_row(checkup: Checkup, row: Row) -> ReportItem:
     if before := text.describe_previous_result(checkup, row):
         lines.append(f"Before the change: {before}.")
     lines.append(" ".join(filter(None, [text.describe_story(row), *text.list_remarks(checkup, row)])))
+    if row.worst is not None and row.worst.finding.reach is Reach.SPREADS:
+        lines.append(row.worst.worst_run.summary)
     return ReportItem("\n".join(lines), "-")

@@ -8,6 +8,7 @@ import msgspec
 
 from totemviz.grouping import group_by
 from totemviz.protocols.corosync.conf import CorosyncConf, NodeConf
+from totemviz.session.cluster_edits import get_storage
 from totemviz.sim.scenario import Scenario
 
 type Role = Literal["first", "second", "disk"]
@@ -61,18 +62,16 @@ def list_casts(situation: Situation, cluster: Scenario, conf: CorosyncConf) -> l
     if len(conf.nodes) < situation.min_nodes:
         return []
     with_guests = set(cluster.ha.get_placement(conf).values())
-    # Only a node with an HA-managed guest has an armed watchdog for certain.
-    nodes = sorted(conf.nodes, key=lambda node: (-node.votes, node.nodeid not in with_guests, node.nodeid))
+
+    def rank(node: NodeConf) -> tuple[int, bool, bool]:
+        """Return how much the loss of a node matters. Without a guest, a node might have no armed watchdog."""
+        return node.votes, node.nodeid in with_guests, node.nodeid in cluster.ha.local_disks
+
+    nodes = sorted(conf.nodes, key=lambda node: (rank(node), -node.nodeid), reverse=True)
     if not situation.tests_disks:
         return [dict(zip(("first", "second"), nodes, strict=False))]
-    by_kind = group_by(nodes, lambda node: get_disk_kind(cluster, node.nodeid))
-    tested = [
-        max(group, key=lambda node: (node.nodeid in with_guests, node.votes, node.nodeid)) for group in by_kind.values()
-    ]
+    by_kind = group_by(nodes, lambda node: get_storage(cluster, node.nodeid))
+    # The first node is usually the HA master, whose longer outage would seem to be the fault of its disk.
+    tested = [max(reversed(group), key=rank) for group in by_kind.values()]
     tested.sort(key=lambda node: cluster.get_disk_profile(node.nodeid).backup_rank)
     return [{"disk": node} for node in tested]
-
-
-def get_disk_kind(cluster: Scenario, nodeid: int) -> tuple[str, str]:
-    """Return the disk profile and the file system of a node. Only one node of each kind is tested."""
-    return cluster.get_disk_profile(nodeid).name, cluster.get_filesystem(nodeid)

@@ -3,11 +3,17 @@
 from collections.abc import Iterator
 
 from totemviz.events.status import State
-from totemviz.formatting import format_count, pluralize
+from totemviz.formatting import format_count, join_clauses, pluralize
 from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import name_nodes
 from totemviz.model.outcomes.caveats import Caveats
-from totemviz.model.outcomes.outcome import format_time
+from totemviz.model.outcomes.close_calls import CLOSE_CALL_S
+from totemviz.model.outcomes.outcome import (
+    describe_broken_guarantees,
+    format_time,
+    format_time_range,
+    list_broken_guarantees,
+)
 from totemviz.model.outcomes.verdict_text import describe_verdict
 from totemviz.session.checkup.changes import Change
 from totemviz.session.checkup.checks import Check, Row
@@ -30,13 +36,16 @@ _STAGE_TEXTS = {
     Stage.CHANGES: "Trying changes that might help",
 }
 
-FENCING_DEFINITION = "A node is fenced when its watchdog resets it, which stops all of its guests."
+DEFINITIONS = (
+    "A node is fenced when its watchdog resets it, which stops all of its guests. Harm is expected if it stays on the "
+    f"failed node, if you reboot the majority of the nodes, or if /etc/pve hangs for less than {CLOSE_CALL_S:g} s."
+)
 METHOD = (
     "Each situation was simulated once, and a close call up to eight times with other timing. Each row shows its worst "
-    "run. Timing that wasn't tried might be worse, and a count of runs isn't a probability. Each change was tried "
-    "alone."
+    "run. With other nodes or other timing, an outage can be minutes longer, and a count of runs isn't a probability. "
+    f"A wait for the token counts as harm from {CLOSE_CALL_S:g} s on. Each change was tried alone."
 )
-ALWAYS_IGNORED = ("network congestion", "CPU load", "guest storage", "the boot time of guests")
+ALWAYS_IGNORED = ("the boot time of guests", "guest storage", "network congestion", "CPU load")
 
 
 def get_reach(row: Row) -> Reach | None:
@@ -45,27 +54,31 @@ def get_reach(row: Row) -> Reach | None:
 
 
 def describe_headline(checkup: Checkup) -> str:
-    """Return in how many situations the harm was worse than expected."""
-    reaches = [reach for reach in map(get_reach, checkup.rows) if reach is not None]
-    if not reaches:
+    """Return how many situations stopped a guest, and in how many the harm was worse than expected."""
+    checks = [row.worst for row in checkup.rows if row.worst is not None]
+    if not checks:
         return "No situation has a result yet."
-    tried = f"{format_count(len(reaches), 'situation')} tried"
-    spreading_count = reaches.count(Reach.SPREADS)
-    total_count = reaches.count(Reach.NO_NODE_LEFT)
-    if spreading_count and total_count:
-        text = f"Healthy nodes were harmed in {spreading_count} of {tried}, and no node was left in {total_count}"
-    elif spreading_count:
-        text = f"Healthy nodes were harmed in {spreading_count} of {tried}"
-    elif total_count:
-        text = f"No node was left in {total_count} of {tried}"
-    else:
-        text = f"There was no unexpected harm in the {tried}"
-    if not all(row.is_complete for row in checkup.rows):
-        return f"{text} so far."
-    previous_rows = checkup.previous_rows.values()
-    if spreading_count and not total_count and previous_rows and all(row.is_complete for row in previous_rows):
-        return f"{text} (before: {list(map(get_reach, previous_rows)).count(Reach.SPREADS)} of {len(previous_rows)})."
-    return f"{text}."
+    reaches = [check.finding.reach for check in checks]
+    outage_count = sum(any(check.worst_run.downtime_s.values()) for check in checks)
+    clauses = [f"{outage_count or 'none'} stopped guests"]
+    if len(checkup.conf.nodes) > 1 or Reach.SPREADS in reaches:
+        clauses.append(f"{reaches.count(Reach.SPREADS) or 'none'} harmed healthy nodes")
+    if Reach.NO_NODE_LEFT in reaches:
+        clauses.append(f"{reaches.count(Reach.NO_NODE_LEFT)} left no node running")
+    tried = "tried" if all(row.is_complete for row in checkup.rows) else "so far"
+    return f"Of {format_count(len(checks), 'situation')} {tried}, {join_clauses(clauses)}."
+
+
+def describe_effect(checkup: Checkup) -> str:
+    """Return what the user's change did, or "" if there is no change or its effect isn't known yet."""
+    comparison = checkup.compare_rows()
+    if comparison is None:
+        return ""
+    better, worse = comparison
+    if not better and not worse:
+        return "The change didn't help. Each situation has the same kind of harm as before."
+    helped = f"helped in {format_count(len(better), 'situation')}" if better else "helped in no situation"
+    return f"The change {helped}, and made {len(worse) or 'none'} worse."
 
 
 def describe_differences(checkup: Checkup) -> str:
@@ -89,8 +102,8 @@ def describe_result(row: Row) -> str:
         notes.append("no majority left")
     if not row.is_complete:
         notes.append("incomplete" if row.is_final else "provisional")
-    elif check.agreeing_count < len(check.runs):
-        notes.append(f"{check.agreeing_count} of {len(check.runs)} runs")
+    elif len(check.similar_runs) < len(check.runs):
+        notes.append(f"{len(check.similar_runs)} of {len(check.runs)} runs")
     return f"{describe_finding(check)} ({'; '.join(notes)})" if notes else describe_finding(check)
 
 
@@ -108,35 +121,41 @@ def describe_finding(check: Check) -> str:
     run = check.worst_run
     is_every_node = len(finding.nodes) == len(run.letters) > 2
     nodes = f"all {len(finding.nodes)} nodes" if is_every_node else name_nodes(finding.nodes)
-    time = format_time(finding.time_s)
+    time = format_time_range(similar.time_s for _, similar in check.similar_runs)
     match finding.harm:
         case Harm.NONE:
             return "no outage"
         case Harm.HANG:
-            return f"/etc/pve hung on {nodes} for {time} in total"
+            harm = f"/etc/pve hung on {nodes} for {time} in total"
         case Harm.TOKEN_WAIT:
-            return f"writes hung on {nodes} for up to {time}"
+            harm = f"/etc/pve hung on {nodes} for {time}"
         case Harm.NO_QUORUM if set(finding.nodes) & set(run.inquorate):
-            return f"{nodes} left without quorum"
+            harm = f"{nodes} left without quorum"
         case Harm.NO_QUORUM:
-            return f"no quorum on {nodes} for {time}"
+            harm = f"no quorum on {nodes} for {time}"
         case Harm.CLOSE_CALL:
-            return f"{nodes} nearly fenced, {time} left"
+            harm = f"{nodes} nearly fenced, {format_time(finding.time_s)} left"
         case Harm.FENCED:
-            return f"{nodes} fenced{_describe_guests(check)}"
+            harm = f"{nodes} fenced"
         case Harm.OFFLINE:
-            return f"{nodes} offline{_describe_guests(check)}"
+            harm = f"{nodes} offline"
+        case Harm.BROKEN_GUARANTEE if State.SPLIT_BRAIN in run.states_s:
+            harm = "split brain, with quorum on both sides"
         case Harm.BROKEN_GUARANTEE:
-            return "the nodes became inconsistent"
+            harm = describe_broken_guarantees(list_broken_guarantees(run))
+    return ", ".join(filter(None, [harm, _describe_guests(check)]))
 
 
 def _describe_guests(check: Check) -> str:
-    run = check.worst_run
-    if run.guests_down:
-        return f", {pluralize(run.guests_down, 'guest stays', 'guests stay')} down"
-    guests = [guest for guest, time_s in run.downtime_s.items() if time_s]
-    subject = pluralize(guests, "guest down", "guests down up to")
-    return f", {subject} {format_time(check.finding.time_s)}" if guests else ""
+    """Return the range of the guests' downtimes, over all runs that had the same kind of harm as the worst one."""
+    worst = check.worst_run
+    if worst.guests_down:
+        return f"{pluralize(worst.guests_down, 'guest stays', 'guests stay')} down"
+    guests = [guest for guest, time_s in worst.downtime_s.items() if time_s]
+    if not guests:
+        return "no guest down" if check.finding.harm is Harm.NO_QUORUM else ""
+    downtimes_s = [time_s for run, _ in check.similar_runs for time_s in run.downtime_s.values() if time_s]
+    return f"{pluralize(guests, 'guest', 'guests')} down for {format_time_range(downtimes_s)}"
 
 
 def describe_story(row: Row) -> str:
@@ -183,21 +202,44 @@ def describe_change(checkup: Checkup, change: Change) -> str:
             return "Add a QDevice"
         case "disk":
             names = [checkup.conf.node(nodeid).name for nodeid in change.nodeids]
-            return f"Give {name_nodes(names)} an SSD with power-loss protection"
+            return f"Give {name_nodes(names)} {pluralize(names, 'an SSD', 'SSDs')} with power-loss protection"
         case "disarm":
             return "Disarm HA for planned work"
+
+
+def name_change(checkup: Checkup, change: Change) -> str:
+    """Return a change as a short noun phrase, such as `a QDevice`."""
+    names = name_nodes([checkup.conf.node(nodeid).name for nodeid in change.nodeids])
+    disks = f"{pluralize(change.nodeids, 'a better disk', 'better disks')} in {names}"
+    return {"link": "a redundant link", "qdevice": "a QDevice", "disk": disks, "disarm": "disarming HA"}[change.kind]
 
 
 def describe_attempt(attempt: Attempt) -> str:
     """Return the result of a situation after a change."""
     if attempt.after.is_complete and not attempt.has_helped:
         return "didn't help"
+    if get_reach(attempt.before) is Reach.SPREADS and get_reach(attempt.after) is Reach.EXPECTED:
+        return f"only expected harm ({describe_result(attempt.after)})"
     return describe_result(attempt.after)
 
 
 def describe_improvement(attempt: Attempt) -> str:
-    """Return a line with a situation, and its results before and after a change."""
+    """Return a line with a situation, and its results before and after a change that was tried."""
     return f"{attempt.before.situation.title}: {describe_result(attempt.before)} → {describe_attempt(attempt)}."
+
+
+def list_effects(checkup: Checkup) -> list[str]:
+    """Return a line like that of `describe_improvement` for each situation that the user's change has affected."""
+    better, worse = checkup.compare_rows() or ([], [])
+    return [
+        f"{row.situation.title}: {describe_previous_result(checkup, row)} → {describe_result(row)}."
+        for row in (*worse, *better)
+    ]
+
+
+def get_remedies_heading(checkup: Checkup) -> str:
+    """Return the heading of the changes that the checkup has tried."""
+    return "What helped" if checkup.previous_cluster is None else "What else helped"
 
 
 def describe_lack_of_remedies(checkup: Checkup) -> str:
@@ -215,24 +257,25 @@ def list_caveats(checkup: Checkup) -> Caveats:
     return Caveats(
         unsupported=tuple(dict.fromkeys(text for run in runs for text in run.unsupported)),
         assumptions=tuple(_iter_assumptions(checkup)),
-        not_modeled=(*ALWAYS_IGNORED, *dict.fromkeys(text for run in runs for text in run.not_modeled)),
+        not_modeled=(*dict.fromkeys(text for run in runs for text in run.not_modeled), *ALWAYS_IGNORED),
     )
 
 
 def _iter_assumptions(checkup: Checkup) -> Iterator[str]:
     cluster = checkup.simulated_cluster
-    guests = format_count(len(cluster.ha.get_placement(checkup.conf)), "guest")
-    if not cluster.has_ha(checkup.conf):
-        yield f"{guests} without “Start at boot”"
-    elif not cluster.ha.local_disks:
-        yield f"{guests} on shared storage"
-    yield f"a node boot time of {format_time(cluster.ha.boot_time / SECOND)}"
-    if len(checkup.conf.links) > 1:
-        yield "a separate switch for each link"
-    yield "a nearly full write-ahead log for each disk fault"
     by_speed = group_by(checkup.conf.nodes, lambda node: _describe_speed(cluster.get_disk_profile(node.nodeid)))
     speeds = [f"{speed} on {name_nodes([node.name for node in nodes])}" for speed, nodes in by_speed.items()]
-    yield f"the write speeds of the disks ({'; '.join(speeds)})"
+    yield f"the disks' write speeds ({'; '.join(speeds)})"
+    yield "a nearly full write-ahead log for each disk fault"
+    if len(checkup.conf.links) > 1:
+        yield "a separate switch for each link"
+    if guest_count := len(cluster.ha.get_placement(checkup.conf)):
+        guests = format_count(guest_count, "guest")
+        if not cluster.has_ha(checkup.conf):
+            yield f"{guests} without “Start at boot”"
+        elif not cluster.ha.local_disks:
+            yield f"{guests} on shared storage"
+    yield f"a node boot time of {format_time(cluster.ha.boot_time / SECOND)}"
 
 
 def _describe_speed(disk: DiskProfile) -> str:

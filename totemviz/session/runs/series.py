@@ -92,12 +92,17 @@ def complete_due_runs[RunT](waiting: Iterable[RunSeries[RunT]]) -> Generator[Run
     """Compute the due runs on all CPUs, and yield each one after adding it to its series.
 
     Every series runs once before any series is repeated. Afterward, more runs might be due. See `run_trials` for the
-    possible exceptions.
+    possible exceptions. If a run is too long, its series also gets an `error`.
     """
     plan = [(repetition, series) for series in waiting for repetition in series.list_due_repetitions()]
     plan.sort(key=itemgetter(0))
     trials = [series.create_trial(repetition) for repetition, series in plan]
     with closing(run_trials(trials)) as runs:
-        for (_, series), run in zip(plan, runs, strict=True):
+        for _, series in plan:
+            try:
+                run = next(runs)
+            except SimulationLimitError as error:
+                series.error = str(error)
+                raise
             series.add_run(run)
             yield run

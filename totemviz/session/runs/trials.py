@@ -128,7 +128,7 @@ def run_trials[T](trials: Sequence[Trial[T]]) -> Generator[T]:
         except BrokenExecutor:
             raise UserError(
                 "A child process exited unexpectedly. Check that there is enough memory, and that a script calls "
-                'repeat only below: if __name__ == "__main__":'
+                'repeat or checkup only below: if __name__ == "__main__":'
             ) from None
 
 

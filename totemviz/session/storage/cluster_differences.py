@@ -2,12 +2,10 @@
 
 from collections.abc import Iterator
 
-from msgspec.structs import fields
-
 from totemviz.events.events import format_cluster_size
-from totemviz.formatting import format_count
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sanitize import escape_controls
+from totemviz.session.cluster_facts import iter_model_settings
 from totemviz.sim.scenario import Scenario, build_cluster_conf, make_default_scenario
 from totemviz.sim.storage.disk_profiles import get_profile
 
@@ -31,18 +29,7 @@ def iter_cluster_differences(scenario: Scenario, conf: CorosyncConf) -> Iterator
         yield scenario.filesystem.label
     for node, filesystem in scenario.filesystems.items():
         yield f"{filesystem.label} on node {node}"
-    if scenario.network != default.network:
-        yield "custom network"
-    if scenario.host_model != default.host_model:
-        yield f"{scenario.host_model} model"
-    if scenario.seed != default.seed:
-        yield f"seed {scenario.seed}"
-    for switches in (scenario.rules, scenario.quirks, scenario.pmxcfs_quirks):
-        for field in fields(switches):
-            if field.default and not getattr(switches, field.name):
-                yield f"without {field.name}"
-    if scenario.old_bugs:  # A run from an earlier version has several, and their names would fill the line.
-        yield f"with {format_count(len(scenario.old_bugs), 'old bug')}"
+    yield from iter_model_settings(scenario)
 
 
 def _iter_corosync_differences(scenario: Scenario, conf: CorosyncConf, default: CorosyncConf) -> Iterator[str]:

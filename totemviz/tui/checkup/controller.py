@@ -58,21 +58,28 @@ class CheckupController:
         self._workspace = simulator.workspace
         self._session_opener = session_opener
         self._show_start_screen = show_start_screen
+        self._latest_cluster: Scenario | None = None
         self.store = CheckStore()
 
     def choose_cluster(self) -> None:
         """Open the cluster dialog, which leads to a checkup. If a checkup is shown, the dialog changes its cluster."""
+        workspace = self._workspace
         if isinstance(self._app.screen, CheckupScreen):
             self.handle_request(self._app.screen, "change")
-        else:
-            choose_cluster(self._workspace, self.open)
+            return
+        is_from_checkup = isinstance(workspace.return_to_origin, ReturnToCheckup)
+        previous = self._latest_cluster if is_from_checkup or workspace.cluster is None else None
+        # A sandbox behind the start screen might have an older cluster than the latest checkup.
+        initial = previous if previous is not None and not workspace.screen.is_active else workspace.cluster
+        choose_cluster(workspace, initial or previous, lambda cluster: self.open(cluster, previous))
 
     def open(self, cluster: Scenario, previous_cluster: Scenario | None = None) -> None:
-        """Show the checkup of a cluster, and compare it with that of `previous_cluster` if one is given."""
-        self.show(Checkup(cluster, previous_cluster, self.store))
+        """Show the checkup of a cluster, and compare it with that of `previous_cluster` if that is another one."""
+        self.show(Checkup(cluster, None if previous_cluster == cluster else previous_cluster, self.store))
 
     def show(self, checkup: Checkup, chosen: Row | None = None) -> None:
         """Show a checkup in place of all other screens, with the `chosen` row or else the worst row selected."""
+        self._latest_cluster = checkup.cluster
         self._workspace.playback.pause()
         while self._app.screen is not self._simulator:
             self._app.pop_screen()
@@ -103,7 +110,7 @@ class CheckupController:
                 self._workspace.show_dialog(details)
             case "save":
                 field = PromptField("File name", find_unused_filename("checkup", ".html"))
-                prompt = PromptDialog("Save a page to print or hand on", [field], validate_new_filename, "save")
+                prompt = PromptDialog("Save a page to print or share", [field], validate_new_filename, "save")
                 self._workspace.show_dialog(prompt, partial(self._save, checkup))
             case "back":
                 self._app.pop_screen()
@@ -137,4 +144,4 @@ class CheckupController:
             else:
                 self._app.notify(f"Saved the page as {name}.", markup=False)
 
-        self._workspace.run_job(render_page_job(checkup), write, "Drawing the page", on_error=report_error)
+        self._workspace.run_job(render_page_job(checkup), write, "Drawing the page", on_error=report_error, delay_s=0)

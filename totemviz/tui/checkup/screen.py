@@ -14,7 +14,7 @@ from textual.screen import Screen
 
 from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Checkup
-from totemviz.session.checkup.text import FENCING_DEFINITION, METHOD, describe_progress
+from totemviz.session.checkup.text import DEFINITIONS, METHOD, describe_progress
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.series_runner import SeriesRunner
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
@@ -64,13 +64,10 @@ class CheckupScreen(Screen[None]):
         chosen: The row that the user has selected, or None to follow the worst row.
         keymap: The commands and their keys.
         on_request: Called with the screen and the user's request.
-
-    Attributes:
-        is_stopped: Whether the user has stopped the computation.
     """
 
     AUTO_FOCUS = ""
-    HELP = f"Each row is an everyday situation that was simulated on your cluster. {METHOD} {FENCING_DEFINITION}"
+    HELP = f"Each row is an everyday situation that was simulated on your cluster. {METHOD} {DEFINITIONS}"
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
@@ -80,7 +77,6 @@ class CheckupScreen(Screen[None]):
         super().__init__()
         self.checkup = checkup
         self.chosen = chosen
-        self.is_stopped = False
         self.keymap = keymap.with_buttons({"checkup.details": "Details", "play": "Continue"})
         self.keymap.update({command.id: command for command in _OWN_COMMANDS})
         self.view = CheckupView(self._draw)
@@ -96,14 +92,14 @@ class CheckupScreen(Screen[None]):
     @property
     def is_computing(self) -> bool:
         """Whether the checkup is neither finished nor stopped."""
-        return not (self.is_stopped or self.checkup.is_final)
+        return not (self.checkup.is_stopped or self.checkup.is_final)
 
     @property
     def status(self) -> str:
         """A sentence about the progress, or "" if the checkup is finished."""
         if self.checkup.is_final:
             return ""
-        if self.is_stopped:
+        if self.checkup.is_stopped:
             return f"Stopped before the end. To continue, press {self.keymap.describe('play')}."
         return describe_progress(self.checkup)
 
@@ -178,7 +174,7 @@ class CheckupScreen(Screen[None]):
             self._on_request("back")
 
     def action_stop(self) -> None:
-        self.is_stopped = True
+        self.checkup.is_stopped = True
         self._runner.stop()
         self.redraw()
 
@@ -186,7 +182,7 @@ class CheckupScreen(Screen[None]):
         if self.is_computing:
             self.action_stop()
         else:
-            self.is_stopped = False
+            self.checkup.is_stopped = False
             self._continue()
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
@@ -202,7 +198,7 @@ class CheckupScreen(Screen[None]):
         Binding("enter", "request('run')", "Step through the worst run", id="lesson.next"),
         *(Binding(command.keys, command.action, command.title, id=command.id) for command in _OWN_COMMANDS),
         Binding("c", "request('change')", "Change the cluster, and compare", id="compare.next"),
-        Binding("ctrl+s", "request('save')", "Save a page to hand on", id="save"),
+        Binding("ctrl+s", "request('save')", "Save a page to share", id="save"),
         Binding("x", "request('sandbox')", "Try other faults in the sandbox", id="fault"),
         Binding("space", "stop_or_continue", "Stop or continue the checkup", id="play"),
         Binding("ctrl+c", "stop"),

@@ -1,5 +1,5 @@
 """Shows a checkup.
 
 `picture` draws it for the screen, with the `cards` of the nodes and the `tones` of the results. `page` makes the HTML
-page that the user hands on.
+page that the user shares.
 """

@@ -1,5 +1,6 @@
 """Makes the self-contained HTML page of a checkup, which prints on one or two sheets."""
 
+import re
 from itertools import groupby
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from totemviz.session.checkup import report, text
 from totemviz.session.checkup.checks import Check
 from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.checkup.findings import Reach
-from totemviz.session.cluster_facts import list_facts
+from totemviz.session.cluster_facts import list_settings
 from totemviz.session.runs.trials import measure_scenario_job
 from totemviz.session.simulation import Simulation
 from totemviz.views.drawing.palette import create_palette
@@ -21,6 +22,8 @@ from totemviz.views.drawing.theme import LIGHT
 from totemviz.views.svg.timeline import build_incident_scene, render_timeline_svg
 
 TIMELINE_COLUMNS = 120
+
+_SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=s\b)")
 
 
 def render_page_job(checkup: Checkup) -> Job[str]:
@@ -38,20 +41,25 @@ def render_page_job(checkup: Checkup) -> Job[str]:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        finalize=lambda value: escape_controls(value) if type(value) is str else value,
+        finalize=_prepare_text,
     )
     template = environment.from_string(Path(__file__).with_suffix(".html").read_text(encoding="utf-8"))
     return template.render(
         checkup=checkup,
         text=text,
         report=report,
-        facts=list_facts(checkup.simulated_cluster),
+        facts=list_settings(checkup.simulated_cluster),
         groups=[(reach, list(group)) for reach, group in groupby(rows, text.get_reach)],
         worst_row=rows[0],
         timeline_svg=timeline_svg,
         manual_sections=MANUAL_SECTIONS,
         version=__version__,
     )
+
+
+def _prepare_text(value: object) -> object:
+    """Escape the control characters of a text, and keep each number on one line with its unit. Markup is unchanged."""
+    return _SPACE_BEFORE_UNIT.sub("\N{NO-BREAK SPACE}", escape_controls(value)) if type(value) is str else value
 
 
 def _draw_timeline_job(check: Check) -> Job[str]:

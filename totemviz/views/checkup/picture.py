@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from totemviz.formatting import format_count, join_with_and
+from totemviz.formatting import join_with_and
 from totemviz.session.checkup import text
 from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Attempt, Checkup
 from totemviz.session.checkup.findings import Reach
 from totemviz.session.checkup.report import iter_warnings, list_disks
-from totemviz.session.cluster_facts import list_facts
+from totemviz.session.cluster_facts import list_settings
 from totemviz.views.checkup.cards import CARD_HEIGHT, can_draw_cards, draw_cards
 from totemviz.views.checkup.tones import REACH_TONES, choose_tone
 from totemviz.views.drawing.canvas import Canvas
@@ -112,13 +112,15 @@ def _flow(spans: Sequence[Span], width: int, separator: str = " ") -> list[Line]
 
 
 def _build_top(checkup: Checkup, status: str, width: int, *, is_roomy: bool, has_cards: bool) -> list[Line]:
-    facts = [(fact, Tone.TEXT) for fact in list_facts(checkup.simulated_cluster)]
+    facts = [(fact, Tone.TEXT) for fact in list_settings(checkup.simulated_cluster)]
     disks = [(disk, Tone.DIM) for disk in list_disks(checkup)]
+    has_disks = is_roomy or checkup.previous_cluster is None  # The differences name any disk that has changed.
     gap: list[Line] = [[]] if is_roomy else []
     return [
         *_flow([("Checkup", Tone.HEAD), *facts], width, " · "),
-        *(gap * (1 + CARD_HEIGHT) if has_cards else _flow(disks, width, " · ")),
+        *(gap * (1 + CARD_HEIGHT) if has_cards else _flow(disks if has_disks else [], width, " · ")),
         *(_wrap(text.describe_differences(checkup), Tone.MEMBERSHIP, width) or [[]]),
+        *_wrap(text.describe_effect(checkup), Tone.MEMBERSHIP, width),
         *(gap if checkup.previous_cluster else []),
         *_wrap(text.describe_headline(checkup), Tone.HEAD, width),
         *gap,
@@ -135,16 +137,18 @@ def _build_remedies(checkup: Checkup, status: str, width: int, *, is_roomy: bool
     remedies = checkup.rank_remedies()
     if not remedies:
         return lines + _wrap(text.describe_lack_of_remedies(checkup), Tone.DIM, width)
-    changes = [text.describe_change(checkup, remedy.change) for remedy in remedies]
+    first, *others = (remedy.change for remedy in remedies)
     if not is_roomy:
-        first, *others = (f"{change}." for change in changes)
-        lines += _flow([("Helped most:", Tone.DIM), (first, Tone.SUCCESS)], width)
-        rest = [("Also helped:", Tone.DIM), *((other, Tone.TEXT) for other in others)]
-        return lines + (_flow(rest, width) if others else [])
-    lines.append([("What helped", Tone.DIM)])
-    for number, (change, remedy) in enumerate(zip(changes, remedies, strict=True), 1):
-        count = f"({format_count(len(remedy.attempts), 'situation')})"
-        lines += _flow([(f"{number}. {change}", Tone.SUCCESS if number == 1 else Tone.TEXT), (count, Tone.DIM)], width)
+        label = "Helped most:" if checkup.previous_cluster is None else "Next:"
+        lines += _flow([(label, Tone.DIM), (f"{text.describe_change(checkup, first)}.", Tone.SUCCESS)], width)
+        if others and checkup.previous_cluster is None:  # A comparison needs the room for its table.
+            names = join_with_and(text.name_change(checkup, other) for other in others)
+            lines += _flow([("Also helped:", Tone.DIM), (f"{names}.", Tone.TEXT)], width)
+        return lines
+    lines.append([(text.get_remedies_heading(checkup), Tone.DIM)])
+    for number, change in enumerate([first, *others], 1):
+        tone = Tone.SUCCESS if change is first else Tone.TEXT
+        lines += _wrap(f"{number}. {text.describe_change(checkup, change)}", tone, width)
     return lines
 
 
@@ -170,12 +174,11 @@ def _build_row(checkup: Checkup, row: Row, width: int, *, is_selected: bool) -> 
     result = text.describe_result(row)
     before = text.describe_previous_result(checkup, row)
     tone = Tone.TEXT if text.get_reach(row) is Reach.EXPECTED else choose_tone(row)
-    if not before or (before == result and row.worst is None):
-        spans = [(result, tone)]
-    elif before == result:
-        spans = [(result, tone), ("(as before)", Tone.FAINT)]
-    else:
+    spans = [(result, tone)]
+    if before and before != result:
         spans = [(before, Tone.FAINT), (f"→ {result}", tone)]
+    elif before and row.worst is not None and len(f"{result} (same)") <= width - _TITLE_WIDTH:
+        spans.append(("(same)", Tone.FAINT))
     if width >= _TITLE_WIDTH + _MIN_RESULT_WIDTH:
         return join_columns([title], _flow(spans, width - _TITLE_WIDTH), _TITLE_WIDTH)
     return [title, *join_columns([], _flow(spans, width - 4), 4)]
