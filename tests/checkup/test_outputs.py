@@ -69,7 +69,7 @@ def test_page_has_the_cluster_the_remedies_the_rows_and_a_timeline():
 
 
 @pytest.mark.parametrize(
-    ("name_line", "shown"), [("name: <img>&amp;", "<img>&amp;"), ("", "node1"), ("name: a.example.org", "node1")]
+    ("name_line", "shown"), [("name: <img>&amp;", "<img>&amp;"), ("", "node1"), ("name: oak.example.org", "oak")]
 )
 def test_outputs_have_no_address_or_key_and_keep_names_as_text(tmp_path, name_line, shown):
     conf = generate_proxmox_conf(1).replace("name: pve1", name_line).replace("name: totemviz", "name: <i>lab")
@@ -91,7 +91,7 @@ def test_faults_of_a_saved_run_are_left_out(tmp_path):
     totemviz.simulate(nodes=1, disks="sata-ssd", faults=["power_loss node=1 at=5s"]).save(tmp_path / "run.toml")
     output = run_totemviz("checkup", tmp_path / "run.toml").stdout
     assert "SATA SSD" in output
-    assert "A backup on a system disk: /etc/pve hung on pve1" in output  # The node still has power.
+    assert "A backup saturates a disk: /etc/pve hung on pve1" in output  # The node still has power.
     assert "totemviz run" not in output  # It would also simulate the power loss.
 
 

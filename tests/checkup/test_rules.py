@@ -146,6 +146,13 @@ def test_change_is_judged_by_the_kinds_of_harm():
     assert checkup.compare_rows() == ([get_row(checkup, "switch")], [get_row(checkup, "backup")])
 
 
+def test_lasting_loss_of_quorum_outranks_a_short_one_on_more_nodes():
+    checkup = create_checkup(ha=False)
+    finish(get_row(checkup, "switch"), without_quorum_s=dict.fromkeys(ALL, 66))
+    finish(get_row(checkup, "power-loss"), inquorate=("pve2",), **NO_QUORUM)
+    assert [row.situation.name for row in checkup.rank_rows()[:2]] == ["power-loss", "switch"]
+
+
 def test_hidden_address_does_not_take_the_name_of_another_node():
     text = generate_proxmox_conf(2).replace("name: pve1", "name: node2").replace("name: pve2", "")
     cluster = replace(make_cluster(ClusterOptions(nodes=2)), cluster=ClusterSpec(conf_text=text))

@@ -4,6 +4,7 @@ import pytest
 
 from tests.checkup.clusters import JOB_A, PAIR, STORE, get_checkup, make_cluster
 from tests.tui.harness import drive
+from tests.tui.sessions import started
 from tests.tui.snapshots import assert_matches_at_sizes
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.jobs import run_job
@@ -119,19 +120,25 @@ async def test_before_is_always_the_previous_checkup():
         assert load_last_cluster()[0] == checkup.cluster
 
 
-async def test_dialog_follows_the_latest_checkup_after_a_visit_to_the_sandbox():
+@pytest.mark.parametrize("is_from_checkup", [True, False])
+async def test_dialog_follows_the_latest_checkup_after_a_visit_to_the_sandbox(is_from_checkup):
     first = make_cluster(ClusterOptions(nodes=1))
-    async with drive(create_app(ClusterOptions(nodes=1)), (80, 24)) as user:
-        await user.press("x")
-        await user.wait_until(lambda: user.app.screen is user.simulator)
+    app = create_app(ClusterOptions(nodes=1)) if is_from_checkup else TotemvizApp(started(first))
+    async with drive(app, (80, 24)) as user:
+        if is_from_checkup:
+            await user.press("x")
+            await user.wait_until(lambda: user.app.screen is user.simulator)
         await user.command("cluster")
         await user.press("down", "right", "enter")
         second = await wait_for_checkup(user)
-        assert second.previous_cluster == first
+        assert second.previous_cluster == (first if is_from_checkup else None)
         await user.press("escape")
         await user.click_text("my cluster")
         await user.press("enter")
         assert user.app.screen.checkup.cluster == second.cluster == load_last_cluster()[0]
+        assert user.app.screen.checkup.previous_cluster is None
+        if is_from_checkup:
+            assert user.workspace.return_to_origin.checkup.cluster == second.cluster
 
 
 async def test_app_saves_the_page_and_keeps_an_existing_file(tmp_path, monkeypatch):

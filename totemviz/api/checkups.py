@@ -38,8 +38,8 @@ class SituationResult(msgspec.Struct, frozen=True, kw_only=True):
         is_final: Whether all runs have finished.
         faults: The faults, as for `simulate`.
         command: The `totemviz run` command that simulates the situation. With `--headless`, it prints the same verdict.
-            It is None if options can't select the cluster, as for a saved run with faults of its own, or a share
-            string, which might contain addresses and keys.
+            It is None if options can't select the cluster, as for a saved run with faults of its own, a share string
+            (which might contain keys), or nodes that the checkup has renamed to hide their addresses.
         outcome: The first run and the verdict over all runs. Each run ends as soon as the cluster has recovered.
     """
 

@@ -85,9 +85,12 @@ def name_disk(disk: DiskProfile) -> str:
 
 
 def list_changes(before: Scenario, after: Scenario) -> list[str]:
-    """Return a phrase for each setting of the cluster dialog that differs, such as `1 link → 2 links`."""
+    """Return a phrase for each main setting that differs, such as `1 link → 2 links`."""
     facts = zip(_list_compared_facts(before), _list_compared_facts(after), strict=True)
     changes = [f"{old} → {new}" for old, new in facts if old != new]
+    old_settings, new_settings = list(iter_model_settings(before)), list(iter_model_settings(after))
+    if old_settings != new_settings:
+        changes.append(" → ".join(", ".join(each) or "the usual simulation" for each in (old_settings, new_settings)))
     changes += _list_hidden_changes(build_cluster_conf(before), build_cluster_conf(after))
     old_disks, new_disks = describe_disks(before), describe_disks(after)
     disk_changes = {

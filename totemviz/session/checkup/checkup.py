@@ -3,7 +3,7 @@
 from collections.abc import Generator
 from contextlib import suppress
 from enum import IntEnum
-from itertools import count
+from itertools import chain, count
 from statistics import fmean
 from typing import NamedTuple
 
@@ -64,9 +64,10 @@ class Remedy(NamedTuple):
         """A sort key that counts the healthy nodes that are spared, then the avoided fencings, then the situations."""
         spared_count = 0
         avoided_count = 0
-        for before, after in (attempt.findings for attempt in self.attempts):
-            if before.reach is Reach.SPREADS and after.reach is not Reach.SPREADS:
-                spared_count += len(before.nodes)
+        for attempt in self.attempts:
+            before, after = attempt.findings
+            if before.reach is Reach.SPREADS and after.reach is not Reach.SPREADS and attempt.before.worst:
+                spared_count += len(set(before.nodes).difference(attempt.before.worst.hit))
             if before.harm is Harm.FENCED and after.harm is not Harm.FENCED:
                 avoided_count += len(before.nodes)
         return spared_count, avoided_count, len(self.attempts)
@@ -141,10 +142,12 @@ class Checkup:
             return None
         better, worse = [], []
         for row in self.rank_rows():
-            before = _get_level(self.previous_rows.get(row.situation.name))
-            if _get_level(row) < before:
+            previous = self.previous_rows.get(row.situation.name)
+            if previous is None or previous.worst is None or row.worst is None:
+                continue
+            if row.worst.finding.level < previous.worst.finding.level:
                 better.append(row)
-            elif _get_level(row) > before:
+            elif row.worst.finding.level > previous.worst.finding.level:
                 worse.append(row)
         return better, worse
 
@@ -195,11 +198,6 @@ class Checkup:
                 yield from complete_due_runs(waiting)
 
 
-def _get_level(row: Row | None) -> tuple[Reach, Harm]:
-    """Return the kind of harm of a complete row. A situation that can't occur does no harm."""
-    return (Reach.NO_HARM, Harm.NONE) if row is None or row.worst is None else row.worst.finding.level
-
-
 def _prepare(cluster: Scenario) -> Scenario:
     # Older saved runs have no background writes without HA, so no disk fault would have an effect.
     has_ha = cluster.has_ha(build_cluster_conf(cluster))
@@ -207,7 +205,7 @@ def _prepare(cluster: Scenario) -> Scenario:
 
 
 def _hide_addresses(cluster: Scenario) -> Scenario:
-    """Return the cluster with a name such as `node3` for each node whose name is an IP address or has a domain.
+    """Return the cluster without domains in its node names, and with a name such as `node3` in place of an address.
 
     A checkup is meant to be shared, and corosync.conf needn't name the nodes. pmxcfs doesn't accept such names anyway.
     """
@@ -215,6 +213,9 @@ def _hide_addresses(cluster: Scenario) -> Scenario:
     for node in original.nodes:
         if "." in node.name or ":" in node.name:
             taken = {other.name for other in conf.nodes}
-            name = next(name for number in count(node.nodeid) if (name := f"node{number}") not in taken)
+            host = node.name.partition(".")[0]
+            own_names = [] if host.isdecimal() or ":" in host else [host]
+            names = chain(own_names, (f"node{number}" for number in count(node.nodeid)))
+            name = next(name for name in names if name and name not in taken)
             conf = copy_with_node_name(conf, node.nodeid, name)
     return cluster if conf is original else embed_conf(cluster, conf)

@@ -40,6 +40,7 @@ class Finding(NamedTuple):
     Attributes:
         nodes: The names of the nodes that suffered it.
         time_s: How long a hang or a loss of quorum lasted, or the time that the watchdog had left in a close call.
+        is_lasting: Whether a loss of quorum continues at the end of the run.
         has_lost_majority: Whether healthy nodes suffered because the admin took down most of the votes.
     """
 
@@ -47,6 +48,7 @@ class Finding(NamedTuple):
     harm: Harm
     nodes: tuple[str, ...] = ()
     time_s: float = 0
+    is_lasting: bool = False
     has_lost_majority: bool = False
 
     @property
@@ -57,7 +59,8 @@ class Finding(NamedTuple):
     @property
     def severity(self) -> tuple[float, ...]:
         """A sort key. It ignores the guests' downtime, which depends mostly on which node is the HA master."""
-        return *self.level, len(self.nodes), -self.time_s if self.harm is Harm.CLOSE_CALL else round(self.time_s)
+        time_s = -self.time_s if self.harm is Harm.CLOSE_CALL else round(self.time_s)
+        return *self.level, self.is_lasting, len(self.nodes), time_s
 
 
 def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool) -> Finding:
@@ -101,7 +104,8 @@ def _find_worst(outcome: Outcome, names: Collection[str]) -> Finding:
     if margins_s:
         return Finding(Reach.EXPECTED, Harm.CLOSE_CALL, tuple(margins_s), min(margins_s.values()))
     if lost_s := select(outcome.without_quorum_s):
-        return Finding(Reach.EXPECTED, Harm.NO_QUORUM, tuple(lost_s), max(lost_s.values()))
+        is_lasting = not lost_s.keys().isdisjoint(outcome.inquorate)
+        return Finding(Reach.EXPECTED, Harm.NO_QUORUM, tuple(lost_s), max(lost_s.values()), is_lasting)
     if names and outcome.longest_token_wait_s >= CLOSE_CALL_S:
         return Finding(Reach.EXPECTED, Harm.TOKEN_WAIT, tuple(names), outcome.longest_token_wait_s)
     blocked_s = select(outcome.states_s.get(State.PMXCFS_BLOCKED, {}))

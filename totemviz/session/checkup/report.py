@@ -23,7 +23,7 @@ def build_report(checkup: Checkup) -> Report:
         for reach, rows in groupby(checkup.rank_rows(), text.get_reach)
     ]
     sections = (
-        make_bullet_section(text.describe_effect(checkup), text.list_effects(checkup)),
+        make_bullet_section("The change", filter(None, [text.describe_effect(checkup), *text.list_effects(checkup)])),
         ReportSection(
             text.get_remedies_heading(checkup), remedies or (ReportItem(text.describe_lack_of_remedies(checkup)),)
         ),
@@ -50,13 +50,16 @@ def iter_warnings(checkup: Checkup) -> Iterator[str]:
     """Yield the reasons why results are missing, or can't be blamed on the situations."""
     conf = checkup.conf
     if not conf.has_quorum or 2 * (conf.node_votes + (conf.quorum.device or 0)) <= conf.expected_votes:
-        yield "With this corosync.conf, the nodes lack quorum even without a fault. Check it with totemviz lint."
+        yield "The nodes lack quorum even without a fault. To check the corosync.conf, run totemviz lint."
     if checkup.cluster.start.database_compressed:
-        yield "A cluster from a config.db starts without HA and without writes, so this checkup misses their harm."
+        yield (
+            "A cluster from a config.db is simulated without HA or background writes, so this checkup can't show "
+            "fencing or the effects of a slow disk."
+        )
     if any(check.error for check in checkup.list_checks()):
-        yield "Some runs were too long to simulate, so this checkup might miss harm or a change that helps."
+        yield "Some runs were too long to simulate, so some problems or helpful changes might be missing."
     if not checkup.is_final:
-        yield "This checkup isn't finished, so it might miss harm or a change that helps."
+        yield "This checkup isn't finished, so some problems or helpful changes might be missing."
 
 
 def _describe_remedy(checkup: Checkup, number: int, remedy: Remedy) -> ReportItem:

@@ -1,11 +1,11 @@
 """Puts the results of a checkup into words, for the screen, the shell, and the saved page."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from totemviz.events.status import State
-from totemviz.formatting import format_count, join_clauses, pluralize
+from totemviz.formatting import format_count, join_clauses, join_with_and, pluralize
 from totemviz.grouping import group_by
-from totemviz.model.narration.formatting import name_nodes
+from totemviz.model.narration.formatting import format_sentence, name_nodes
 from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.close_calls import CLOSE_CALL_S
 from totemviz.model.outcomes.outcome import (
@@ -37,15 +37,17 @@ _STAGE_TEXTS = {
 }
 
 DEFINITIONS = (
-    "A node is fenced when its watchdog resets it, which stops all of its guests. Harm is expected if it stays on the "
-    f"failed node, if you reboot the majority of the nodes, or if /etc/pve hangs for less than {CLOSE_CALL_S:g} s."
+    "A node is fenced when its watchdog resets it, which stops all of its guests. Harm counts as expected if it "
+    "affects only the failed node, if you reboot most of the nodes, or if a disk blocks /etc/pve for less than "
+    f"{CLOSE_CALL_S:g} s."
 )
 METHOD = (
-    "Each situation was simulated once, and a close call up to eight times with other timing. Each row shows its worst "
-    "run. With other nodes or other timing, an outage can be minutes longer, and a count of runs isn't a probability. "
-    f"A wait for the token counts as harm from {CLOSE_CALL_S:g} s on. Each change was tried alone."
+    "Each situation was simulated once. If it might have ended worse with other timing, it was simulated up to eight "
+    "times. Each row shows the worst harm, and the range of times in the runs that had it. If another node fails or "
+    "the timing differs, an outage might last minutes longer. A count such as “1 of 8 runs” isn't a probability. "
+    f"Waiting for the token counts as harm only if it lasts {CLOSE_CALL_S:g} s or more. Each change was tried alone."
 )
-ALWAYS_IGNORED = ("the boot time of guests", "guest storage", "network congestion", "CPU load")
+ALWAYS_IGNORED = ("the boot time of guests", "the guests' traffic and storage", "network congestion", "CPU load")
 
 
 def get_reach(row: Row) -> Reach | None:
@@ -55,18 +57,22 @@ def get_reach(row: Row) -> Reach | None:
 
 def describe_headline(checkup: Checkup) -> str:
     """Return how many situations stopped a guest, and in how many the harm was worse than expected."""
-    checks = [row.worst for row in checkup.rows if row.worst is not None]
+    return _count_harm(checkup.rows)
+
+
+def _count_harm(rows: Collection[Row]) -> str:
+    checks = [row.worst for row in rows if row.worst is not None]
     if not checks:
         return "No situation has a result yet."
-    reaches = [check.finding.reach for check in checks]
-    outage_count = sum(any(check.worst_run.downtime_s.values()) for check in checks)
-    clauses = [f"{outage_count or 'none'} stopped guests"]
-    if len(checkup.conf.nodes) > 1 or Reach.SPREADS in reaches:
-        clauses.append(f"{reaches.count(Reach.SPREADS) or 'none'} harmed healthy nodes")
-    if Reach.NO_NODE_LEFT in reaches:
-        clauses.append(f"{reaches.count(Reach.NO_NODE_LEFT)} left no node running")
-    tried = "tried" if all(row.is_complete for row in checkup.rows) else "so far"
-    return f"Of {format_count(len(checks), 'situation')} {tried}, {join_clauses(clauses)}."
+    counts = {}
+    if any(check.worst_run.downtime_s for check in checks):
+        counts["guests stopped"] = sum(any(check.worst_run.downtime_s.values()) for check in checks)
+    spreading_count = sum(check.finding.reach is Reach.SPREADS for check in checks)
+    if spreading_count or len(checks[0].conf.nodes) > 1 or not counts:
+        counts["healthy nodes were harmed"] = spreading_count
+    first, *others = (f"{subject} in {count or 'none'}" for subject, count in counts.items())
+    suffix = "" if all(row.is_complete for row in rows) else " so far"
+    return format_sentence(join_clauses([f"{first} of {format_count(len(checks), 'situation')}{suffix}", *others]))
 
 
 def describe_effect(checkup: Checkup) -> str:
@@ -76,9 +82,10 @@ def describe_effect(checkup: Checkup) -> str:
         return ""
     better, worse = comparison
     if not better and not worse:
-        return "The change didn't help. Each situation has the same kind of harm as before."
-    helped = f"helped in {format_count(len(better), 'situation')}" if better else "helped in no situation"
-    return f"The change {helped}, and made {len(worse) or 'none'} worse."
+        return "The change made no difference to the kind of harm in any situation."
+    helped = f"helped in {format_count(len(better), 'situation')}" if better else ""
+    harmed = f"made {format_count(len(worse), 'situation')} worse" if worse else ""
+    return f"The change {join_with_and(filter(None, [helped, harmed]))}."
 
 
 def describe_differences(checkup: Checkup) -> str:
@@ -112,7 +119,7 @@ def describe_previous_result(checkup: Checkup, row: Row) -> str:
     if checkup.previous_cluster is None:
         return ""
     previous = checkup.previous_rows.get(row.situation.name)
-    return "not possible" if previous is None else describe_result(previous)
+    return "didn't apply" if previous is None else describe_result(previous)
 
 
 def describe_finding(check: Check) -> str:
@@ -129,8 +136,8 @@ def describe_finding(check: Check) -> str:
             harm = f"/etc/pve hung on {nodes} for {time} in total"
         case Harm.TOKEN_WAIT:
             harm = f"/etc/pve hung on {nodes} for {time}"
-        case Harm.NO_QUORUM if set(finding.nodes) & set(run.inquorate):
-            harm = f"{nodes} left without quorum"
+        case Harm.NO_QUORUM if finding.is_lasting:
+            harm = f"{nodes} didn't regain quorum"
         case Harm.NO_QUORUM:
             harm = f"no quorum on {nodes} for {time}"
         case Harm.CLOSE_CALL:
@@ -151,11 +158,10 @@ def _describe_guests(check: Check) -> str:
     worst = check.worst_run
     if worst.guests_down:
         return f"{pluralize(worst.guests_down, 'guest stays', 'guests stay')} down"
-    guests = [guest for guest, time_s in worst.downtime_s.items() if time_s]
-    if not guests:
-        return "no guest down" if check.finding.harm is Harm.NO_QUORUM else ""
+    if not any(worst.downtime_s.values()):
+        return "no guest down" if worst.downtime_s and check.finding.harm is Harm.NO_QUORUM else ""
     downtimes_s = [time_s for run, _ in check.similar_runs for time_s in run.downtime_s.values() if time_s]
-    return f"{pluralize(guests, 'guest', 'guests')} down for {format_time_range(downtimes_s)}"
+    return f"guest downtime {format_time_range(downtimes_s)}"
 
 
 def describe_story(row: Row) -> str:
@@ -175,7 +181,7 @@ def describe_other_disks(row: Row) -> str:
         f"no outage on {check.cast['disk'].name}" if check.finding.harm is Harm.NONE else describe_finding(check)
         for check in others
     ]
-    return f"The other kinds of disks: {'; '.join(results)}." if results else ""
+    return f"On the other disk types: {'; '.join(results)}." if results else ""
 
 
 def describe_open_risk(row: Row) -> str:
@@ -189,7 +195,7 @@ def describe_open_risk(row: Row) -> str:
 def list_remarks(checkup: Checkup, row: Row) -> list[str]:
     """Return sentences about a close call, the other kinds of disks, and the changes that didn't help."""
     futile = [attempt for attempt in checkup.list_attempts(row) if attempt.after.is_complete and not attempt.has_helped]
-    failures = [f"Tried without success: “{describe_change(checkup, attempt.change)}.”" for attempt in futile]
+    failures = [f"It didn't help to try {name_change(checkup, attempt.change)}." for attempt in futile]
     return list(filter(None, [describe_open_risk(row), describe_other_disks(row), *failures]))
 
 
@@ -218,9 +224,15 @@ def describe_attempt(attempt: Attempt) -> str:
     """Return the result of a situation after a change."""
     if attempt.after.is_complete and not attempt.has_helped:
         return "didn't help"
-    if get_reach(attempt.before) is Reach.SPREADS and get_reach(attempt.after) is Reach.EXPECTED:
-        return f"only expected harm ({describe_result(attempt.after)})"
-    return describe_result(attempt.after)
+    return _describe_new_result(attempt.before, attempt.after)
+
+
+def _describe_new_result(before: Row, after: Row) -> str:
+    has_become_expected = get_reach(after) is Reach.EXPECTED and get_reach(before) in (
+        Reach.SPREADS,
+        Reach.NO_NODE_LEFT,
+    )
+    return f"only expected harm ({describe_result(after)})" if has_become_expected else describe_result(after)
 
 
 def describe_improvement(attempt: Attempt) -> str:
@@ -229,17 +241,19 @@ def describe_improvement(attempt: Attempt) -> str:
 
 
 def list_effects(checkup: Checkup) -> list[str]:
-    """Return a line like that of `describe_improvement` for each situation that the user's change has affected."""
-    better, worse = checkup.compare_rows() or ([], [])
-    return [
-        f"{row.situation.title}: {describe_previous_result(checkup, row)} → {describe_result(row)}."
-        for row in (*worse, *better)
-    ]
+    """Return a line for each situation that the user's change has affected, and then the previous headline."""
+    comparison = checkup.compare_rows()
+    if comparison is None:
+        return []
+    better, worse = comparison
+    pairs = [(checkup.previous_rows[row.situation.name], row) for row in (*worse, *better)]
+    lines = [f"{new.situation.title}: {describe_result(old)} → {_describe_new_result(old, new)}." for old, new in pairs]
+    return [*lines, f"Before the change: {_count_harm(checkup.previous_rows.values())}"]
 
 
 def get_remedies_heading(checkup: Checkup) -> str:
     """Return the heading of the changes that the checkup has tried."""
-    return "What helped" if checkup.previous_cluster is None else "What else helped"
+    return "What helped" if checkup.previous_cluster is None else "Other changes that helped"
 
 
 def describe_lack_of_remedies(checkup: Checkup) -> str:
@@ -247,7 +261,7 @@ def describe_lack_of_remedies(checkup: Checkup) -> str:
     if not checkup.is_complete:
         return "No change has helped so far."
     if checkup.list_all_attempts():
-        return "None of the changes that were tried helped."
+        return "The checkup tried some changes, but none helped."
     return "The checkup has no change to suggest."
 
 

@@ -22,6 +22,7 @@ from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.widgets.report_dialog import ReportDialog
 
 if TYPE_CHECKING:
+    from totemviz.session.session import Session
     from totemviz.tui.base_app import BaseApp
     from totemviz.tui.files.session_opener import SessionOpener
     from totemviz.tui.simulator.screen import SimulatorScreen
@@ -59,6 +60,8 @@ class CheckupController:
         self._session_opener = session_opener
         self._show_start_screen = show_start_screen
         self._latest_cluster: Scenario | None = None
+        self._covered_session: Session | None = None
+        """The session that was open behind the latest checkup."""
         self.store = CheckStore()
 
     def choose_cluster(self) -> None:
@@ -68,10 +71,11 @@ class CheckupController:
             self.handle_request(self._app.screen, "change")
             return
         is_from_checkup = isinstance(workspace.return_to_origin, ReturnToCheckup)
-        previous = self._latest_cluster if is_from_checkup or workspace.cluster is None else None
-        # A sandbox behind the start screen might have an older cluster than the latest checkup.
-        initial = previous if previous is not None and not workspace.screen.is_active else workspace.cluster
-        choose_cluster(workspace, initial or previous, lambda cluster: self.open(cluster, previous))
+        is_checkup_newer = workspace.session is self._covered_session and not workspace.screen.is_active
+        initial = self._latest_cluster if is_checkup_newer else workspace.cluster or self._latest_cluster
+        # From the start screen, the user starts over, without a comparison.
+        previous = self._latest_cluster if is_from_checkup and workspace.screen.is_active else None
+        choose_cluster(workspace, initial, lambda cluster: self.open(cluster, previous))
 
     def open(self, cluster: Scenario, previous_cluster: Scenario | None = None) -> None:
         """Show the checkup of a cluster, and compare it with that of `previous_cluster` if that is another one."""
@@ -80,6 +84,9 @@ class CheckupController:
     def show(self, checkup: Checkup, chosen: Row | None = None) -> None:
         """Show a checkup in place of all other screens, with the `chosen` row or else the worst row selected."""
         self._latest_cluster = checkup.cluster
+        self._covered_session = self._workspace.session
+        if isinstance(self._workspace.return_to_origin, ReturnToCheckup):  # It might be an earlier checkup.
+            self._set_origin(ReturnToCheckup(self, checkup, chosen))
         self._workspace.playback.pause()
         while self._app.screen is not self._simulator:
             self._app.pop_screen()
@@ -119,7 +126,7 @@ class CheckupController:
     def _open_worst_run(self, row: Row, go_back: ReturnToCheckup) -> None:
         self._session_opener.open_excerpt((row.worst or row.checks[0]).worst_scenario, go_back)
         if row.worst is not None:
-            self._workspace.conclusion = f"The result of this run: {describe_finding(row.worst)}."
+            self._workspace.conclusion = f"The checkup's result: {describe_finding(row.worst)}."
 
     def _set_origin(self, go_back: ReturnToCheckup) -> None:
         self._workspace.return_to_origin = go_back

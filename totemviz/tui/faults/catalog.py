@@ -88,6 +88,8 @@ def parse_search(text: str, nodes: list[NodeInfo]) -> tuple[list[str], tuple[int
     for word in words:
         with suppress(UserError):
             nodeids[word] = find_nodeid(word, nodes)
+    if not all(word.isdecimal() for word in nodeids.keys() - {"a"}):  # In "stall c 2," the number isn't a node.
+        nodeids = {word: nodeid for word, nodeid in nodeids.items() if not word.isdecimal()}
     list_words = {*nodeids, "and"}
 
     terms = []

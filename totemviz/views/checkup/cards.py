@@ -19,7 +19,7 @@ _MAX_CARD_WIDTH = 34
 _PADDING = 1
 _LABELS = {
     Harm.HANG: "/etc/pve hangs",
-    Harm.TOKEN_WAIT: "writes hang",
+    Harm.TOKEN_WAIT: "/etc/pve hangs",
     Harm.OFFLINE: "offline",
     Harm.NO_QUORUM: "no quorum",
     Harm.CLOSE_CALL: "nearly fenced",
