@@ -98,13 +98,16 @@ def _wrap_all(paragraphs: Iterable[Span], width: int) -> list[Line]:
 
 
 def _flow(spans: Sequence[Span], width: int, separator: str = " ") -> list[Line]:
-    """Put as many spans into each line as fit. Only a span that is wider than a line is wrapped."""
+    """Put as many spans into each line as fit. A span that is wider than a line is wrapped, ideally at a comma."""
     lines: list[Line] = []
     for span in spans:
         if lines and measure_line([*lines[-1], (separator, Tone.FAINT), span]) <= width:
             lines[-1] += [(separator, Tone.FAINT), span]
         else:
-            lines += _wrap(*span, width)
+            phrase, tone = span
+            start, comma, rest = phrase.rpartition(", ")
+            is_split = comma and measure_line([span]) > width
+            lines += _wrap_all([(f"{start},", tone), (rest, tone)] if is_split else [span], width)
     return lines
 
 
