@@ -92,7 +92,7 @@ def test_change_is_recommended_only_after_all_of_its_runs_showed_less_harm():
     assert checkup.rank_remedies() == []
     finish(link.after)
     assert [remedy.change.kind for remedy in checkup.rank_remedies()] == ["link"]
-    assert any("disarming" in remark for remark in text.list_remarks(checkup, link.before))
+    assert any("Disarming" in remark for remark in text.list_remarks(checkup, link.before))
 
 
 def test_every_row_runs_once_before_other_disks_repeats_and_changes():

@@ -24,7 +24,7 @@ OTHER_NAMES = {
     *("DIAL.toml", "FILE.toml", "NAME.toml", "lessons/break-NAME.toml", "SCENARIO.toml", "tests/PACKAGE"),
     *("answer.toml", "cluster.toml", "isolated.toml", "mine.toml", "pause.toml", "session.toml", "session-2.toml"),
     *("my-assignment.toml", "my-lesson.toml", "my-level.toml", "my_totem.py", "learner.py"),
-    *("talk.toml", "talk.html"),
+    *("talk.toml", "talk.html", "checkup.html"),
 }
 """What only looks like a file of the project: programs, placeholders, and examples of the user's files."""
 

@@ -429,6 +429,7 @@ def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
     page.get_by_label("All nodes").select_option("SD card")
     page.wait_for_selector("#field-disk-2:has([value=sd-card]:checked)")
     page.tap("#dialog >> text=start")
+    page.tap("#dialog >> text=Start without the faults")
     page.wait_for_selector("#dialog", state="hidden")
     user.wait_for_text("receives the token")
     page.tap("#toolbar >> text=Ring/rack")

@@ -53,7 +53,7 @@ def test_phone_runs_stops_and_downloads_a_checkup(site: Path) -> None:
 
         page.tap("#toolbar >> text=Continue")
         page.wait_for_selector("#toolbar >> text=Stop")
-        page.wait_for_selector("#headline >> text=tried so far")
+        page.wait_for_selector("#headline >> text=so far")
 
 
 def test_saved_page_prints_on_at_most_two_sheets() -> None:

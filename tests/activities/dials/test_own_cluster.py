@@ -17,7 +17,7 @@ def build_cluster(**options: object) -> Scenario:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_default_cluster_has_the_bundled_results_despite_its_faults(name: str) -> None:
-    cluster = build_cluster(ha=True, seed=5, fault=("power_loss node=2",))
+    cluster = build_cluster(ha=True, fault=("power_loss node=2",))
     assert not DialExperiment(find_dial(name, cluster), cache=RunCache()).list_waiting_chains()
 
 

@@ -175,7 +175,7 @@ def describe_story(row: Row) -> str:
 
 
 def describe_other_disks(row: Row) -> str:
-    """Return the findings of the disks that fared better than the worst one, or "" if there are none."""
+    """Return the findings of all kinds of disks but the worst one, or "" if there are none."""
     others = [check for check in row.checks if check.runs and check is not row.worst]
     results = [
         f"no outage on {check.cast['disk'].name}" if check.finding.harm is Harm.NONE else describe_finding(check)
@@ -195,7 +195,7 @@ def describe_open_risk(row: Row) -> str:
 def list_remarks(checkup: Checkup, row: Row) -> list[str]:
     """Return sentences about a close call, the other kinds of disks, and the changes that didn't help."""
     futile = [attempt for attempt in checkup.list_attempts(row) if attempt.after.is_complete and not attempt.has_helped]
-    failures = [f"It didn't help to try {name_change(checkup, attempt.change)}." for attempt in futile]
+    failures = [format_sentence(f"{name_change(checkup, attempt.change)} didn't help") for attempt in futile]
     return list(filter(None, [describe_open_risk(row), describe_other_disks(row), *failures]))
 
 
@@ -228,10 +228,8 @@ def describe_attempt(attempt: Attempt) -> str:
 
 
 def _describe_new_result(before: Row, after: Row) -> str:
-    has_become_expected = get_reach(after) is Reach.EXPECTED and get_reach(before) in (
-        Reach.SPREADS,
-        Reach.NO_NODE_LEFT,
-    )
+    was_unexpected = get_reach(before) in (Reach.SPREADS, Reach.NO_NODE_LEFT)
+    has_become_expected = was_unexpected and get_reach(after) is Reach.EXPECTED
     return f"only expected harm ({describe_result(after)})" if has_become_expected else describe_result(after)
 
 
