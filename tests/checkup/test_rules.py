@@ -11,7 +11,7 @@ from totemviz.session.checkup import text
 from totemviz.session.checkup.checkup import Checkup, Stage
 from totemviz.session.checkup.findings import Harm, Reach, find_harm
 from totemviz.session.checkup.situations import load_situations
-from totemviz.session.cluster_facts import list_settings
+from totemviz.session.cluster_facts import list_all_facts
 from totemviz.session.storage.last_cluster import load_last_cluster
 from totemviz.sim.scenario import ClusterSpec, generate_proxmox_conf
 from totemviz.tui.cluster_choice import remember_cluster
@@ -20,6 +20,7 @@ ALL = ("pve1", "pve2", "pve3")
 NO_QUORUM = {"without_quorum_s": {"pve2": 60}}
 FENCED = {"fenced": ("pve2",), **NO_QUORUM}
 CLOSE_CALL = {"watchdog_margin_s": 9, "watchdog_margins_s": {"pve2": 9}}
+DNS_NODE = "nodeid: 1\n    ring0_addr: ip-10-0-3-17.ec2.internal"
 
 
 def create_checkup(**options):
@@ -153,6 +154,37 @@ def test_lasting_loss_of_quorum_outranks_a_short_one_on_more_nodes():
     assert [row.situation.name for row in checkup.rank_rows()[:2]] == ["power-loss", "switch"]
 
 
+def test_headline_does_not_deny_an_expected_fencing_and_counts_a_lost_cluster():
+    checkup = create_checkup()
+    finish(get_row(checkup, "two-reboots"), fenced=("pve3",))
+    assert "healthy" not in text.describe_headline(checkup)
+    single = create_checkup(nodes=1)
+    finish(get_row(single, "power-loss"), letters={"pve1": "A"}, states_s={"off": {"pve1": 60}})
+    assert text.describe_headline(single).endswith("in 1.")
+
+
+def test_new_situation_with_unexpected_harm_makes_a_change_worse():
+    checkup = Checkup(make_cluster(ClusterOptions()), make_cluster(ClusterOptions(nodes=1)))
+    finish(get_row(checkup, "switch"), **FENCED)
+    finish(get_row(checkup, "cable"), fenced=("pve1",))
+    for row in (*checkup.rows, *checkup.previous_rows.values()):
+        finish(row)
+    assert checkup.compare_rows() == ([], [get_row(checkup, "switch")])
+    assert "pve2 fenced" in text.list_effects(checkup)[0]
+
+
+def test_change_helps_if_quorum_then_returns():
+    checkup = create_checkup(ha=False)
+    (link,) = checkup.list_attempts(finish(get_row(checkup, "switch"), inquorate=("pve2",), **NO_QUORUM))
+    finish(link.after, **NO_QUORUM)
+    assert link.has_helped
+
+
+def test_dns_name_that_spells_an_address_is_hidden():
+    checkup = edit_conf(1, "name: pve1\n    nodeid: 1\n    quorum_votes: 1\n    ring0_addr: 10.77.0.1", DNS_NODE)
+    assert [node.name for node in checkup.conf.nodes] == ["node1"]
+
+
 def test_hidden_address_does_not_take_the_name_of_another_node():
     text = generate_proxmox_conf(2).replace("name: pve1", "name: node2").replace("name: pve2", "")
     cluster = replace(make_cluster(ClusterOptions(nodes=2)), cluster=ClusterSpec(conf_text=text))
@@ -168,7 +200,7 @@ def test_node_with_the_most_votes_fails_and_its_reboot_is_no_excuse():
     checkup = edit_conf(2, "nodeid: 2\n    quorum_votes: 1", "nodeid: 2\n    quorum_votes: 2")
     row = finish(get_row(checkup, "reboot"), fenced=("pve1",))
     assert (row.worst.hit, text.get_reach(row)) == (["pve2"], Reach.SPREADS)
-    assert "votes 1+2" in list_settings(checkup.cluster)
+    assert "votes 1+2" in list_all_facts(checkup.cluster)
 
 
 def test_node_with_local_guest_disks_fails():
@@ -193,7 +225,7 @@ def test_nodes_write_in_the_background_even_if_an_old_run_did_not():
 
 def test_switches_of_the_simulator_are_named_but_not_remembered():
     cluster = make_cluster(ClusterOptions(nodes=2, host_model="article", without=("quorum",)))
-    assert list_settings(cluster)[-2:] == ["article model", "without quorum"]
+    assert list_all_facts(cluster)[-2:] == ["article model", "without quorum"]
     remember_cluster(None, cluster)
     assert load_last_cluster()[0] == make_cluster(ClusterOptions(nodes=2))
 

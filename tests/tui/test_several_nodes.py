@@ -27,6 +27,8 @@ NODES = list(build_node_infos(CLUSTER[1]))
         ("reboot nodes 4,2, and a", ["reboot"], (1, 2, 4)),
         ("b and a reboot", ["reboot"], (1, 2)),
         ("reboot c pve3", ["reboot"], (3,)),
+        ("reboot pve3 and 4", ["reboot"], (3, 4)),
+        ("stall a 2", ["stall", "2"], (1,)),
         ("stall c 2", ["stall", "2"], (3,)),
         ("reboot pve3 pve9", ["reboot", "pve9"], (3,)),
         ("run a backup on c d", ["run", "backup", "on"], (3, 4)),

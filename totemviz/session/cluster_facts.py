@@ -33,7 +33,7 @@ def list_facts(cluster: Scenario) -> list[str]:
     ]
 
 
-def list_settings(cluster: Scenario) -> list[str]:
+def list_all_facts(cluster: Scenario) -> list[str]:
     """Return `list_facts`, followed by the unusual settings that affect a result but aren't in the cluster dialog."""
     conf = build_cluster_conf(cluster)
     settings = list_facts(cluster)

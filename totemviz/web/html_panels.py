@@ -192,7 +192,7 @@ def _find_talk_state(simulator: SimulatorScreen) -> str:
 
 
 def _render_screen_buttons(footer: KeyFooter, keymap: Keymap) -> str:
-    """Return a button for each footer command of a dial, the stall, or a checkup that the toolbar lacks."""
+    """Return buttons for the footer commands that aren't in the toolbar of a dial, stall, or checkup screen."""
     html = ""
     for hint in footer.hints:
         if hint.command_id in COMMANDS_ON_TOOLBAR:

@@ -63,9 +63,9 @@ def _applies(change: Change, check: Check) -> bool:
         case "link":
             return len(conf.links) == 1
         case "qdevice":
-            # The manual advises against a QDevice for an odd number of nodes (`pvecm.adoc`, Supported Setups).
-            is_recommended = len(conf.nodes) % 2 == 0 and all(node.votes == 1 for node in conf.nodes)
-            is_missing = is_recommended and conf.quorum.device is None
+            # The manual supports a QDevice only for an even number of nodes (`pvecm.adoc`, Supported Setups).
+            is_supported = len(conf.nodes) % 2 == 0 and all(node.votes == 1 for node in conf.nodes)
+            is_missing = is_supported and conf.quorum.device is None
             has_lost_quorum = not set(check.hit).issuperset(run.without_quorum_s)
             return is_missing and (has_lost_quorum or State.SPLIT_BRAIN in run.states_s)
         case "disk":

@@ -95,7 +95,7 @@ class Check(RunSeries[Outcome]):
 
     @property
     def answer(self) -> Outcome:
-        """The first run, with the verdict over all runs."""
+        """The outcome of the first run, with a verdict that is based on all runs."""
         return conclude(self.scenario, self.runs)
 
     @property

@@ -94,7 +94,7 @@ class Checkup:
     ) -> None:
         self.cluster = cluster
         self.previous_cluster = previous_cluster
-        self.simulated_cluster = _prepare(cluster)
+        self.simulated_cluster = _create_simulated_cluster(cluster)
         self.conf = build_cluster_conf(self.simulated_cluster)
         self.is_stopped = False
         self._store = store or CheckStore()
@@ -103,7 +103,7 @@ class Checkup:
         self.differences: list[str] = []
         self.previous_rows: dict[str, Row] = {}
         if previous_cluster is not None:
-            before = _prepare(previous_cluster)
+            before = _create_simulated_cluster(previous_cluster)
             self.differences = list_changes(before, self.simulated_cluster)
             self.previous_rows = {row.situation.name: row for row in self._create_rows(before)}
 
@@ -143,11 +143,14 @@ class Checkup:
         better, worse = [], []
         for row in self.rank_rows():
             previous = self.previous_rows.get(row.situation.name)
-            if previous is None or previous.worst is None or row.worst is None:
-                continue
-            if row.worst.finding.level < previous.worst.finding.level:
+            assert row.worst is not None
+            finding = row.worst.finding
+            if previous is None or previous.worst is None:  # A new situation counts only if its harm is unexpected.
+                if finding.reach > Reach.EXPECTED:
+                    worse.append(row)
+            elif finding.level < previous.worst.finding.level:
                 better.append(row)
-            elif row.worst.finding.level > previous.worst.finding.level:
+            elif finding.level > previous.worst.finding.level:
                 worse.append(row)
         return better, worse
 
@@ -198,7 +201,8 @@ class Checkup:
                 yield from complete_due_runs(waiting)
 
 
-def _prepare(cluster: Scenario) -> Scenario:
+def _create_simulated_cluster(cluster: Scenario) -> Scenario:
+    """Return the value of `Checkup.simulated_cluster`."""
     # Older saved runs have no background writes without HA, so no disk fault would have an effect.
     has_ha = cluster.has_ha(build_cluster_conf(cluster))
     return _hide_addresses(cluster if has_ha else replace(cluster, idle_writes=True))
@@ -214,7 +218,8 @@ def _hide_addresses(cluster: Scenario) -> Scenario:
         if "." in node.name or ":" in node.name:
             taken = {other.name for other in conf.nodes}
             host = node.name.partition(".")[0]
-            own_names = [] if host.isdecimal() or ":" in host else [host]
+            is_address = node.name in node.addresses or host.isdecimal() or ":" in host
+            own_names = [] if is_address else [host]
             names = chain(own_names, (f"node{number}" for number in count(node.nodeid)))
             name = next(name for name in names if name and name not in taken)
             conf = copy_with_node_name(conf, node.nodeid, name)

@@ -9,7 +9,7 @@ from totemviz.model.outcomes.close_calls import CLOSE_CALL_S
 from totemviz.model.outcomes.outcome import Outcome, list_broken_guarantees
 
 MIN_HANG_S = 1
-"""Nobody notices if /etc/pve is blocked for less time than this."""
+"""A shorter hang of /etc/pve doesn't count as harm."""
 
 
 class Reach(IntEnum):
@@ -52,15 +52,15 @@ class Finding(NamedTuple):
     has_lost_majority: bool = False
 
     @property
-    def level(self) -> tuple[Reach, Harm]:
+    def level(self) -> tuple[Reach, Harm, bool]:
         """The kind of harm. A greater value is worse."""
-        return self.reach, self.harm
+        return self.reach, self.harm, self.is_lasting
 
     @property
     def severity(self) -> tuple[float, ...]:
         """A sort key. It ignores the guests' downtime, which depends mostly on which node is the HA master."""
         time_s = -self.time_s if self.harm is Harm.CLOSE_CALL else round(self.time_s)
-        return *self.level, self.is_lasting, len(self.nodes), time_s
+        return *self.level, len(self.nodes), time_s
 
 
 def find_harm(outcome: Outcome, hit: Collection[str], *, gives_up_majority: bool) -> Finding:

@@ -11,12 +11,12 @@ from totemviz.session.checkup import text
 from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Checkup, Remedy
 from totemviz.session.checkup.findings import Reach
-from totemviz.session.cluster_facts import describe_disks, list_settings
+from totemviz.session.cluster_facts import describe_disks, list_all_facts
 
 
 def build_report(checkup: Checkup) -> Report:
     """Return the cluster, the changes that helped, the situations, and the method. The report has no JSON fields."""
-    cluster = [", ".join(list_settings(checkup.simulated_cluster)), *list_disks(checkup)]
+    cluster = [", ".join(list_all_facts(checkup.simulated_cluster)), *list_disks(checkup)]
     remedies = tuple(_describe_remedy(checkup, *numbered) for numbered in enumerate(checkup.rank_remedies(), 1))
     groups = [
         ReportSection(text.REACH_HEADINGS[reach], tuple(_describe_row(checkup, row) for row in rows))

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator
 
 from totemviz.events.status import State
-from totemviz.formatting import format_count, join_clauses, join_with_and, pluralize
+from totemviz.formatting import format_count, join_with_and, pluralize
 from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import format_sentence, name_nodes
 from totemviz.model.outcomes.caveats import Caveats
@@ -64,15 +64,15 @@ def _count_harm(rows: Collection[Row]) -> str:
     checks = [row.worst for row in rows if row.worst is not None]
     if not checks:
         return "No situation has a result yet."
-    counts = {}
-    if any(check.worst_run.downtime_s for check in checks):
-        counts["guests stopped"] = sum(any(check.worst_run.downtime_s.values()) for check in checks)
-    spreading_count = sum(check.finding.reach is Reach.SPREADS for check in checks)
-    if spreading_count or len(checks[0].conf.nodes) > 1 or not counts:
-        counts["healthy nodes were harmed"] = spreading_count
-    first, *others = (f"{subject} in {count or 'none'}" for subject, count in counts.items())
-    suffix = "" if all(row.is_complete for row in rows) else " so far"
-    return format_sentence(join_clauses([f"{first} of {format_count(len(checks), 'situation')}{suffix}", *others]))
+    total = format_count(len(checks), "situation")
+    if not all(row.is_complete for row in rows):
+        total += " so far"
+    unexpected_count = sum(check.finding.reach > Reach.EXPECTED for check in checks)
+    if not any(check.worst_run.downtime_s for check in checks):  # The cluster has no guests.
+        return f"Unexpected harm occurred in {unexpected_count or 'none'} of {total}."
+    outage_count = sum(any(check.worst_run.downtime_s.values()) for check in checks)
+    harm = f"Unexpected harm occurred in {unexpected_count}." if unexpected_count else "No unexpected harm occurred."
+    return f"Guests stopped in {outage_count or 'none'} of {total}. {harm}"
 
 
 def describe_effect(checkup: Checkup) -> str:
@@ -227,8 +227,8 @@ def describe_attempt(attempt: Attempt) -> str:
     return _describe_new_result(attempt.before, attempt.after)
 
 
-def _describe_new_result(before: Row, after: Row) -> str:
-    was_unexpected = get_reach(before) in (Reach.SPREADS, Reach.NO_NODE_LEFT)
+def _describe_new_result(before: Row | None, after: Row) -> str:
+    was_unexpected = before is not None and get_reach(before) in (Reach.SPREADS, Reach.NO_NODE_LEFT)
     has_become_expected = was_unexpected and get_reach(after) is Reach.EXPECTED
     return f"only expected harm ({describe_result(after)})" if has_become_expected else describe_result(after)
 
@@ -244,8 +244,10 @@ def list_effects(checkup: Checkup) -> list[str]:
     if comparison is None:
         return []
     better, worse = comparison
-    pairs = [(checkup.previous_rows[row.situation.name], row) for row in (*worse, *better)]
-    lines = [f"{new.situation.title}: {describe_result(old)} → {_describe_new_result(old, new)}." for old, new in pairs]
+    lines = []
+    for row in (*worse, *better):
+        result = _describe_new_result(checkup.previous_rows.get(row.situation.name), row)
+        lines.append(f"{row.situation.title}: {describe_previous_result(checkup, row)} → {result}.")
     return [*lines, f"Before the change: {_count_harm(checkup.previous_rows.values())}"]
 
 

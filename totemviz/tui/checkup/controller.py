@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
+from weakref import WeakSet
 
 from msgspec.structs import replace
 
@@ -60,8 +61,8 @@ class CheckupController:
         self._session_opener = session_opener
         self._show_start_screen = show_start_screen
         self._latest_cluster: Scenario | None = None
-        self._covered_session: Session | None = None
-        """The session that was open behind the latest checkup."""
+        self._covered_sessions: WeakSet[Session] = WeakSet()
+        """The sessions that have been open behind a checkup, and are therefore older than the latest one."""
         self.store = CheckStore()
 
     def choose_cluster(self) -> None:
@@ -71,7 +72,7 @@ class CheckupController:
             self.handle_request(self._app.screen, "change")
             return
         is_from_checkup = isinstance(workspace.return_to_origin, ReturnToCheckup)
-        is_checkup_newer = workspace.session is self._covered_session and not workspace.screen.is_active
+        is_checkup_newer = workspace.session in self._covered_sessions and not workspace.screen.is_active
         initial = self._latest_cluster if is_checkup_newer else workspace.cluster or self._latest_cluster
         # From the start screen, the user starts over, without a comparison.
         previous = self._latest_cluster if is_from_checkup and workspace.screen.is_active else None
@@ -84,7 +85,7 @@ class CheckupController:
     def show(self, checkup: Checkup, chosen: Row | None = None) -> None:
         """Show a checkup in place of all other screens, with the `chosen` row or else the worst row selected."""
         self._latest_cluster = checkup.cluster
-        self._covered_session = self._workspace.session
+        self._covered_sessions.add(self._workspace.session)
         if isinstance(self._workspace.return_to_origin, ReturnToCheckup):  # It might be an earlier checkup.
             self._set_origin(ReturnToCheckup(self, checkup, chosen))
         self._workspace.playback.pause()

@@ -88,8 +88,7 @@ def parse_search(text: str, nodes: list[NodeInfo]) -> tuple[list[str], tuple[int
     for word in words:
         with suppress(UserError):
             nodeids[word] = find_nodeid(word, nodes)
-    if not all(word.isdecimal() for word in nodeids.keys() - {"a"}):  # In "stall c 2," the number isn't a node.
-        nodeids = {word: nodeid for word, nodeid in nodeids.items() if not word.isdecimal()}
+    names = {word for word in nodeids if not word.isdecimal()}
     list_words = {*nodeids, "and"}
 
     terms = []
@@ -99,7 +98,8 @@ def parse_search(text: str, nodes: list[NodeInfo]) -> tuple[list[str], tuple[int
         starts_list = word in ("node", "nodes") and following in nodeids
         if is_article or starts_list or word == "and":
             continue
-        if word in nodeids:
+        is_amount = word.isdecimal() and not names.isdisjoint((previous, following))  # As in "stall c 2."
+        if word in nodeids and not is_amount:
             named.add(nodeids[word])
         else:
             terms.append(word)

@@ -22,7 +22,7 @@ _DISK_TYPES = {name: disk.title for name, disk in DISK_PROFILES.items()}
 _RATE_PROMPT = "FSYNCS/SECOND from pveperf /var/lib/pve-cluster"
 _SPEED_PROMPT = (
     "Write speed in MB/s. The speed, not the fsync rate, decides what a backup does. "
-    "If you leave it empty, it is guessed."
+    "If you leave this field empty, totemviz guesses the speed."
 )
 
 

@@ -47,7 +47,7 @@ class NodeTable(VerticalGroup):
 
     def compose(self) -> ComposeResult:
         yield Label("System disk and file system")
-        yield Label("In a disk field, you can also enter pveperf's FSYNCS/SECOND.", classes="hint")
+        yield Label("A disk field also accepts the FSYNCS/SECOND value from pveperf.", classes="hint")
         for label, disk, filesystem in zip(self._labels, self.disks, self.filesystems, strict=True):
             # Only a touch screen shows the second label, because the web page puts each field on its own line.
             filesystem_label = Label("File system", classes="touch")

@@ -14,7 +14,7 @@ from totemviz.session.checkup import report, text
 from totemviz.session.checkup.checks import Check
 from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.checkup.findings import Reach
-from totemviz.session.cluster_facts import list_settings
+from totemviz.session.cluster_facts import list_all_facts
 from totemviz.session.runs.trials import measure_scenario_job
 from totemviz.session.simulation import Simulation
 from totemviz.views.drawing.palette import create_palette
@@ -48,7 +48,7 @@ def render_page_job(checkup: Checkup) -> Job[str]:
         checkup=checkup,
         text=text,
         report=report,
-        facts=list_settings(checkup.simulated_cluster),
+        facts=list_all_facts(checkup.simulated_cluster),
         groups=[(reach, list(group)) for reach, group in groupby(rows, text.get_reach)],
         worst_row=rows[0],
         timeline_svg=timeline_svg,

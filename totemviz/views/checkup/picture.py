@@ -13,7 +13,7 @@ from totemviz.session.checkup.checks import Row
 from totemviz.session.checkup.checkup import Attempt, Checkup
 from totemviz.session.checkup.findings import Reach
 from totemviz.session.checkup.report import iter_warnings, list_disks
-from totemviz.session.cluster_facts import list_settings
+from totemviz.session.cluster_facts import list_all_facts
 from totemviz.views.checkup.cards import CARD_HEIGHT, can_draw_cards, draw_cards
 from totemviz.views.checkup.tones import REACH_TONES, choose_tone
 from totemviz.views.drawing.canvas import Canvas
@@ -66,7 +66,7 @@ def draw_checkup(
     # The first arrangement that leaves room for the details is used.
     for is_roomy, bottom in ((True, caveats), (True, short_caveats), (False, caveats), (False, short_caveats)):
         has_cards = is_roomy and can_draw_cards(checkup, width)
-        top = _build_top(checkup, status, width, is_roomy=is_roomy, has_cards=has_cards)
+        top = _build_header(checkup, status, width, is_roomy=is_roomy, has_cards=has_cards)
         table = _build_table(checkup, selected, width, is_roomy=is_roomy)
         if len(top) + len(table) + _ROOMY_DETAILS_HEIGHT + len(bottom) <= canvas.height:
             break
@@ -114,8 +114,8 @@ def _flow(spans: Sequence[Span], width: int, separator: str = " ") -> list[Line]
 # The cluster and the changes that helped
 
 
-def _build_top(checkup: Checkup, status: str, width: int, *, is_roomy: bool, has_cards: bool) -> list[Line]:
-    facts = [(fact, Tone.TEXT) for fact in list_settings(checkup.simulated_cluster)]
+def _build_header(checkup: Checkup, status: str, width: int, *, is_roomy: bool, has_cards: bool) -> list[Line]:
+    facts = [(fact, Tone.TEXT) for fact in list_all_facts(checkup.simulated_cluster)]
     disks = [(disk, Tone.DIM) for disk in list_disks(checkup)]
     has_disks = is_roomy or checkup.previous_cluster is None  # The differences name any disk that has changed.
     gap: list[Line] = [[]] if is_roomy else []
@@ -168,7 +168,7 @@ def _build_table(checkup: Checkup, selected: Row, width: int, *, is_roomy: bool)
             table += (_TableLine(line, row) for line in _build_row(checkup, row, width, is_selected=row is selected))
     names = {row.situation.name for row in checkup.rows}
     if gone := [f"“{row.situation.title}”" for name, row in checkup.previous_rows.items() if name not in names]:
-        table += map(_TableLine, _wrap(f"No longer possible: {join_with_and(gone)}", Tone.FAINT, width))
+        table += map(_TableLine, _wrap(f"Not simulated for this cluster: {join_with_and(gone)}", Tone.FAINT, width))
     return table
 
 
