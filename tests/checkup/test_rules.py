@@ -20,7 +20,6 @@ ALL = ("pve1", "pve2", "pve3")
 NO_QUORUM = {"without_quorum_s": {"pve2": 60}}
 FENCED = {"fenced": ("pve2",), **NO_QUORUM}
 CLOSE_CALL = {"watchdog_margin_s": 9, "watchdog_margins_s": {"pve2": 9}}
-DNS_NODE = "nodeid: 1\n    ring0_addr: ip-10-0-3-17.ec2.internal"
 
 
 def create_checkup(**options):
@@ -158,6 +157,7 @@ def test_headline_does_not_deny_an_expected_fencing_and_counts_a_lost_cluster():
     checkup = create_checkup()
     finish(get_row(checkup, "two-reboots"), fenced=("pve3",))
     assert "healthy" not in text.describe_headline(checkup)
+    assert text.describe_headline(checkup).endswith("yet.")
     single = create_checkup(nodes=1)
     finish(get_row(single, "power-loss"), letters={"pve1": "A"}, states_s={"off": {"pve1": 60}})
     assert text.describe_headline(single).endswith("in 1.")
@@ -180,9 +180,20 @@ def test_change_helps_if_quorum_then_returns():
     assert link.has_helped
 
 
-def test_dns_name_that_spells_an_address_is_hidden():
-    checkup = edit_conf(1, "name: pve1\n    nodeid: 1\n    quorum_votes: 1\n    ring0_addr: 10.77.0.1", DNS_NODE)
-    assert [node.name for node in checkup.conf.nodes] == ["node1"]
+@pytest.mark.parametrize(
+    ("name_line", "address", "shown"),
+    [
+        ("", "ip-10-0-3-17.ec2.internal", "node1"),
+        ("", "ip-10-0-3-17", "node1"),
+        ("name: ip-10-0-3-18.ec2.internal", "10.0.3.18", "node1"),
+        ("", "fd00::1", "node1"),
+        ("name: pve2.example.com", "pve2.example.com", "pve2"),
+    ],
+)
+def test_only_a_name_that_spells_an_address_is_replaced(name_line, address, shown):
+    text = generate_proxmox_conf(1).replace("name: pve1", name_line).replace("10.77.0.1", address)
+    cluster = replace(make_cluster(ClusterOptions(nodes=1)), cluster=ClusterSpec(conf_text=text))
+    assert [node.name for node in Checkup(cluster).conf.nodes] == [shown]
 
 
 def test_hidden_address_does_not_take_the_name_of_another_node():

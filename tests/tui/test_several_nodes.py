@@ -29,6 +29,8 @@ NODES = list(build_node_infos(CLUSTER[1]))
         ("reboot c pve3", ["reboot"], (3,)),
         ("reboot pve3 and 4", ["reboot"], (3, 4)),
         ("stall a 2", ["stall", "2"], (1,)),
+        ("pve3 stall 2", ["stall", "2"], (3,)),
+        ("run a backup on 3 4", ["run", "backup", "on"], (3, 4)),
         ("stall c 2", ["stall", "2"], (3,)),
         ("reboot pve3 pve9", ["reboot", "pve9"], (3,)),
         ("run a backup on c d", ["run", "backup", "on"], (3, 4)),

@@ -73,7 +73,7 @@ class CheckupResult:
     """The result of `checkup`. Printing it shows the report of `totemviz checkup`.
 
     Attributes:
-        summary: A sentence that counts the situations that stopped guests, and those with unexpected harm.
+        summary: A text that counts the situations that stopped guests, and those with unexpected harm.
         is_complete: Whether all runs have finished.
         warnings: Why results are missing or might mislead.
         remedies: The changes that helped, beginning with the one that removed the most harm.

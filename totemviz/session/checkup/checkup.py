@@ -1,5 +1,6 @@
 """The state of a checkup: its rows, the changes that were tried, and the order of the remaining runs."""
 
+import re
 from collections.abc import Generator
 from contextlib import suppress
 from enum import IntEnum
@@ -21,6 +22,9 @@ from totemviz.session.cluster_facts import list_changes
 from totemviz.session.runs.series import complete_due_runs
 from totemviz.sim.conf_edits import copy_with_node_name
 from totemviz.sim.scenario import Scenario, build_cluster_conf, embed_conf
+
+_SPELLED_ADDRESS = re.compile(r"\d+([.-]\d+){3}|:")
+"""Matches a part of an IP address, or of a host name that contains one, such as `ip-10-0-3-17`."""
 
 
 class Stage(IntEnum):
@@ -211,15 +215,14 @@ def _create_simulated_cluster(cluster: Scenario) -> Scenario:
 def _hide_addresses(cluster: Scenario) -> Scenario:
     """Return the cluster without domains in its node names, and with a name such as `node3` in place of an address.
 
-    A checkup is meant to be shared, and corosync.conf needn't name the nodes. pmxcfs doesn't accept such names anyway.
+    A checkup is meant to be shared, and corosync.conf needn't name the nodes.
     """
     original = conf = build_cluster_conf(cluster)
     for node in original.nodes:
-        if "." in node.name or ":" in node.name:
+        is_address = _SPELLED_ADDRESS.search(node.name)
+        if is_address or "." in node.name:
             taken = {other.name for other in conf.nodes}
-            host = node.name.partition(".")[0]
-            is_address = node.name in node.addresses or host.isdecimal() or ":" in host
-            own_names = [] if is_address else [host]
+            own_names = [] if is_address else [node.name.partition(".")[0]]
             names = chain(own_names, (f"node{number}" for number in count(node.nodeid)))
             name = next(name for name in names if name and name not in taken)
             conf = copy_with_node_name(conf, node.nodeid, name)

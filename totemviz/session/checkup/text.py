@@ -39,7 +39,7 @@ _STAGE_TEXTS = {
 DEFINITIONS = (
     "A node is fenced when its watchdog resets it, which stops all of its guests. Harm counts as expected if it "
     "affects only the failed node, if you reboot most of the nodes, or if a disk blocks /etc/pve for less than "
-    f"{CLOSE_CALL_S:g} s."
+    f"{CLOSE_CALL_S:g} s. It is never expected if no node is left."
 )
 METHOD = (
     "Each situation was simulated once. If it might have ended worse with other timing, it was simulated up to eight "
@@ -65,13 +65,15 @@ def _count_harm(rows: Collection[Row]) -> str:
     if not checks:
         return "No situation has a result yet."
     total = format_count(len(checks), "situation")
+    no_harm = "No unexpected harm occurred."
     if not all(row.is_complete for row in rows):
         total += " so far"
+        no_harm = "No unexpected harm has occurred yet."
     unexpected_count = sum(check.finding.reach > Reach.EXPECTED for check in checks)
     if not any(check.worst_run.downtime_s for check in checks):  # The cluster has no guests.
         return f"Unexpected harm occurred in {unexpected_count or 'none'} of {total}."
     outage_count = sum(any(check.worst_run.downtime_s.values()) for check in checks)
-    harm = f"Unexpected harm occurred in {unexpected_count}." if unexpected_count else "No unexpected harm occurred."
+    harm = f"Unexpected harm occurred in {unexpected_count}." if unexpected_count else no_harm
     return f"Guests stopped in {outage_count or 'none'} of {total}. {harm}"
 
 

@@ -88,17 +88,20 @@ def parse_search(text: str, nodes: list[NodeInfo]) -> tuple[list[str], tuple[int
     for word in words:
         with suppress(UserError):
             nodeids[word] = find_nodeid(word, nodes)
-    names = {word for word in nodeids if not word.isdecimal()}
-    list_words = {*nodeids, "and"}
+    list_words = {*nodeids, "and", ""}
+
+    candidates = []
+    for previous, word, following in zip(["", *words], words, [*words[1:], ""], strict=False):
+        is_article = word == "a" and list_words.isdisjoint((previous, following))  # As in "run a backup."
+        starts_list = word in ("node", "nodes") and following in nodeids
+        if not (is_article or starts_list or word == "and"):
+            candidates.append((word, "and" in (previous, following)))
+    has_name = any(word in nodeids and not word.isdecimal() for word, _ in candidates)
 
     terms = []
     named = set()
-    for previous, word, following in zip(["and", *words], words, [*words[1:], "and"], strict=False):
-        is_article = word == "a" and list_words.isdisjoint((previous, following))  # As in "run a backup."
-        starts_list = word in ("node", "nodes") and following in nodeids
-        if is_article or starts_list or word == "and":
-            continue
-        is_amount = word.isdecimal() and not names.isdisjoint((previous, following))  # As in "stall c 2."
+    for word, is_listed in candidates:
+        is_amount = word.isdecimal() and has_name and not is_listed  # As in "stall c 2," but not in "c and 2."
         if word in nodeids and not is_amount:
             named.add(nodeids[word])
         else:
