@@ -6,8 +6,7 @@ import re
 import sys
 import time
 
-from tests.oracle.checks import CHECKS
-from tests.oracle.runs import find_mismatches, list_runs, make_random_run
+from tests.oracle.runs import ALL_CHECKS, find_mismatches, list_runs, make_random_run
 
 MAX_PRINTED = 3
 
@@ -26,7 +25,7 @@ def main(arguments: list[str]) -> int:
     runs = [run for run in candidates if re.search(options.only, run.name, re.IGNORECASE)]
     if not runs:
         parser.error(f"no run matches {options.only!r}")
-    checks = [check for check in CHECKS if re.search(options.checks, check.__name__)]
+    checks = [check for check in ALL_CHECKS if re.search(options.checks, check.__name__)]
     if not checks:
         parser.error(f"no check matches {options.checks!r}")
 

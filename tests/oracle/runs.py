@@ -5,13 +5,18 @@ from random import Random
 from typing import NamedTuple
 
 from tests.oracle.checks import CHECKS, check_statuses, update_spans
+from tests.oracle.frames import Frame, iter_frames
+from tests.oracle.packets import PACKET_CHECKS
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.examples.demos import list_demo_paths
 from totemviz.model.spans.spans import SpanLog
+from totemviz.model.steps.layers import Picture
 from totemviz.sim.world import World
 from totemviz.units import MS, SECOND
 
 DURATION_S = 200
+FRAME_CHECKS = (*PACKET_CHECKS,)
+ALL_CHECKS = (*CHECKS, *FRAME_CHECKS)
 
 FAULTS = {
     "kill node={node}": "",
@@ -87,7 +92,23 @@ def list_runs(seeds: range) -> Iterator[Run]:
     yield from map(make_random_run, seeds)
 
 
-def find_mismatches(run: Run, checks: Sequence[Callable[[World, SpanLog], Iterable[str]]] = CHECKS) -> Iterator[str]:
+def find_mismatches(run: Run, checks: Sequence[Callable[..., Iterable[str]]] = ALL_CHECKS) -> Iterator[str]:
+    """Describe each mismatch that one of the checks finds in a run."""
+    if span_checks := [check for check in checks if check in CHECKS]:
+        yield from _check_spans(run, span_checks)
+    if frame_checks := [check for check in checks if check in FRAME_CHECKS]:
+        yield from _check_frames(run, frame_checks)
+
+
+def _check_frames(run: Run, checks: Sequence[Callable[[Frame], Iterable[str]]]) -> Iterator[str]:
+    """Step through a run in each picture, and check every frame."""
+    for picture in Picture:
+        for frame in iter_frames(run.options, picture, DURATION_S * SECOND):
+            place = f"{frame.context.now_ns / SECOND:.6f} s in the {picture}"
+            yield from (f"{place}: {mismatch}" for check in checks for mismatch in check(frame))
+
+
+def _check_spans(run: Run, checks: Sequence[Callable[[World, SpanLog], Iterable[str]]]) -> Iterator[str]:
     """Simulate a run, compare the statuses once a second, and run the other checks at the end."""
     world = World(*build_scenario(run.options))
     spans = SpanLog()

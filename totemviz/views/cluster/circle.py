@@ -6,6 +6,7 @@ Coordinates are in cells and can be fractional. The center of the top-left cell 
 import math
 from collections import defaultdict
 from functools import lru_cache
+from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.views.drawing.geometry import Offset, Region
@@ -21,9 +22,15 @@ _DOT_ROWS = 4
 _SAMPLES_PER_CURVE = 240
 _LONE_RING_SCALE = 0.3
 """The size of a single node's loop, relative to the circle."""
+_MAX_TOTAL_LONE_RING_SCALE = 1.7
+"""The limit for the sum of these sizes, so that each loop stays in its own sector of a crowded circle."""
 _BULGE = 0.8
 """How far a loop bends toward a node that it skips, as a fraction of the radius."""
+_PLACES_WITH_BULGE = 3
 _MAX_PLACES_WITH_STRAIGHT_ROUTES = 4
+_DASH_LENGTH = 2
+_DASH_PERIOD = 4
+"""The distance from the start of a dash to the start of the next one, in cell widths."""
 
 
 class Point(NamedTuple):
@@ -83,14 +90,12 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
         return tuple(circle.locate(source + share) for share in _SHARES)
     if source == target:  # A single-node ring gets a small loop.
         lap = (circle.locate(source + circle.place_count * share) for share in _SHARES)
-        return tuple(start.move_toward(point, _LONE_RING_SCALE) for point in lap)
-    is_at_most_half_a_lap = 2 * distance <= circle.place_count
-    if is_at_most_half_a_lap:
-        return trace_line(start, end)
-    skips_one_node = distance == 2  # The loop can then bulge toward that node without crossing another loop.
-    bulge = _BULGE if skips_one_node else 0
+        scale = min(_LONE_RING_SCALE, _MAX_TOTAL_LONE_RING_SCALE / circle.place_count)
+        return tuple(start.move_toward(point, scale) for point in lap)
+    # With three nodes, the loop can bulge toward the skipped node without crossing that node's own loop.
+    bulge = _BULGE if circle.place_count == _PLACES_WITH_BULGE else 0
     control = circle.center.move_toward(circle.locate(source + 1), bulge)
-    return _trace_bend(start, control, end)
+    return trace_bend(start, control, end)
 
 
 @lru_cache(maxsize=128)
@@ -103,12 +108,25 @@ def trace_route(circle: Circle, source: int, target: int) -> Curve:
     end = circle.locate(target)
     if circle.place_count <= _MAX_PLACES_WITH_STRAIGHT_ROUTES:
         return trace_line(start, end)
-    return _trace_bend(start, circle.center, end)
+    return trace_bend(start, circle.center, end)
 
 
-def _trace_bend(start: Point, control: Point, end: Point) -> Curve:
+@lru_cache(maxsize=128)
+def trace_bend(start: Point, control: Point, end: Point) -> Curve:
     """Return a quadratic Bézier curve."""
     return tuple(map(Point.move_toward, trace_line(start, control), trace_line(control, end), _SHARES, strict=True))
+
+
+@lru_cache(maxsize=32)
+def trace_dashes(curve: Curve) -> Curve:
+    """Return the points that draw a curve as thick dashes."""
+    distance = 0.0
+    dashes = []
+    for previous, (x, y) in pairwise(curve):
+        distance += math.hypot(x - previous.x, (y - previous.y) * CELL_ASPECT)
+        if distance % _DASH_PERIOD < _DASH_LENGTH:
+            dashes += [Point(x, y), Point(x + 1 / _DOT_COLUMNS, y), Point(x, y + 1 / _DOT_ROWS)]
+    return tuple(dashes)
 
 
 @lru_cache(maxsize=256)

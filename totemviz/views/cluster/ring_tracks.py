@@ -96,6 +96,16 @@ class RingTracks:
                 return region
         return None
 
+    def claim_along(self, curve: Curve, share: float, width: int) -> Region | None:
+        """Reserve and return the free region nearest to the fraction `share` along `curve`, or None."""
+        cells = sorted(self.select_inside(plot(curve)), key=partial(math.dist, find_point(curve, share).cell))
+        on_below_or_above = (Offset(x, y + shift) for shift in (0, 1, -1) for x, y in cells)
+        return self.claim(width, on_below_or_above)
+
+    def select_inside(self, cells: Iterable[Offset]) -> list[Offset]:
+        """Return the cells that are in the ring's area."""
+        return [cell for cell in cells if self._area.contains(*cell)]
+
     def reserve(self, region: Region) -> None:
         """Keep later labels out of a region, with a one-cell margin on the left and right."""
         self._taken.append(region.pad(columns=1))

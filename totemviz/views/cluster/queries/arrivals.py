@@ -7,6 +7,7 @@ arrivals are inferred from each node's aru, the sequence number up to which the 
 from collections.abc import Iterator
 
 from totemviz.events import events as ev
+from totemviz.events.status import Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.multicasts import MulticastProgress, NodeSet
@@ -65,6 +66,23 @@ def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns:
     if now_ns - message.sent_ns >= _ASSUMED_LATENCY_NS:
         return frozenset()
     return recipients - _find_holders(state, message)
+
+
+def find_doomed_copies(state: ClusterState, timeline: Timeline, send_event_id: int) -> NodeSet:
+    """Return the nodes whose copy of a simulated packet can't arrive, even if the cursor hasn't reached its drop.
+
+    Either the network dropped the copy as it was sent, or the copy is on its way to a node without corosync.
+    """
+    if not state.is_simulated:
+        return frozenset()
+    stopped = (nodeid for nodeid, node in state.nodes.items() if not node.corosync_alive)
+    doomed = {nodeid for nodeid in stopped if (send_event_id, nodeid) in state.packets_in_flight}
+    for event in timeline.iter_range(send_event_id + 1, len(timeline)):
+        if isinstance(event.body, ev.DatagramDropped) and event.body.sent == send_event_id:
+            doomed.add(event.body.target)
+        elif not isinstance(event.body, Status):
+            break
+    return frozenset(doomed)
 
 
 def _find_holders(state: ClusterState, message: MulticastProgress) -> NodeSet:
