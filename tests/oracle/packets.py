@@ -58,7 +58,7 @@ def check_cuts(frame: Frame) -> Iterator[str]:
     order = sorted(frame.scene.nodes)
     cut_neighbors = [pair for pair in pairwise([*order, order[0]]) if _is_cut(frame.world, *pair)]
     hotspots = draw_scene(frame.scene, *SIZE).hotspots
-    marked = {frozenset(spot.link) for spot in hotspots if spot.term == "partition" and spot.link and not spot.nodeid}
+    marked = {frozenset(spot.link) for spot in hotspots if spot.term == "partition" and spot.link}
     for pair in marked:
         if not _is_cut(frame.world, *pair):
             yield f"the working link between the nodes {sorted(pair)} is marked as cut"

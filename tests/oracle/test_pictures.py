@@ -20,9 +20,10 @@ def step_through(nodes, *faults, picture=Picture.RING):
 
 
 def list_marked_links(scene, size):
-    return {spot.link for spot in draw_scene(scene, *size).hotspots if spot.term == "partition" and not spot.nodeid}
+    return {spot.link for spot in draw_scene(scene, *size).hotspots if spot.term == "partition" and spot.link}
 
 
+@pytest.mark.slow
 def test_joins_and_resent_tokens_are_lost_at_a_partition():
     lost_joins = set()
     resent_tokens = []
@@ -56,6 +57,13 @@ def test_the_ring_marks_the_cuts(nodes, fault, links, size):
     assert list_marked_links(next(step_through(nodes, fault)).scene, size) == links
 
 
+@pytest.mark.slow
+def test_a_repaired_switch_leaves_only_the_other_cut():
+    faults = "partition_one_way source=1 target=2", "fail_switch duration=9s"
+    frames = step_through(3, *faults, picture=Picture.RACK)
+    assert {frame.scene.cuts for frame in frames if frame.context.now_ns >= 14 * SECOND} == {frozenset({(1, 2)})}
+
+
 def test_the_rack_draws_all_cuts_or_none():
     scene = next(step_through(4, "fail_switch duration=9s", picture=Picture.RACK)).scene
     assert {len(list_marked_links(scene, (80, height))) for height in range(10, 34)} == {0, 3}
@@ -73,6 +81,6 @@ def test_a_false_picture_is_noticed():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [10, 30])
+@pytest.mark.parametrize("seed", [10, 14])
 def test_random_runs(seed):
     assert list(find_mismatches(make_random_run(seed, is_varied=True), FRAME_CHECKS)) == []

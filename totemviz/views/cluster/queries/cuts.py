@@ -5,13 +5,16 @@ from itertools import pairwise
 
 from totemviz.events.status import State
 from totemviz.model.spans.spans import Span
+from totemviz.model.state.cluster import ClusterState
 
 type Cuts = frozenset[tuple[int, int]]
 """The links that drop all packets, as (source node ID, target node ID)."""
 
 
-def find_cuts(problems: Iterable[Span]) -> Cuts:
-    """Return the links that the network is known to have cut."""
+def find_cuts(state: ClusterState, problems: Iterable[Span]) -> Cuts:
+    """Return the links between nodes that are known to be cut. In a recording, only the `problems` reveal them."""
+    if state.is_simulated:
+        return frozenset(pair for pair, link in state.cut_links.items() if link.cut)
     cuts = set()
     for span in problems:
         if span.state in (State.ISOLATED, State.CUT, State.CUT_ONE_WAY):
