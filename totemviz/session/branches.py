@@ -38,6 +38,7 @@ class Branch:
         conf: The corosync.conf of the simulated cluster.
         scenario: The scenario that the run started with.
         parent: The branch from which this branch was derived, or None for the first branch.
+        idle_steps: The steps of an idle ring that the user has gone through one by one. A chapter keeps only these.
     """
 
     created_by_intervention = False
@@ -59,6 +60,7 @@ class Branch:
         self.scenario = scenario
         self.parent = parent
         self.forked_at = -1
+        self.idle_steps: set[Moment] = set()
         self.timeline = Timeline() if timeline is None else timeline
         self.cursor = Cursor(self.timeline)
         self.world = World(scenario, conf, self.timeline)
@@ -86,6 +88,7 @@ class Branch:
         branch.conf = parent.conf
         branch.scenario = scenario
         branch.parent = parent
+        branch.idle_steps = set()
         fork_ns = parent.timeline[position].time_ns if position >= 0 else 0
         branch.world = standby.take(scenario, fork_ns)
         yield from replay_job(branch.world, position + 1, fork_ns)
@@ -104,6 +107,20 @@ class Branch:
     def has_own_intervention(self) -> bool:
         """Whether the user has intervened on this branch since it was forked."""
         return any(not applied.scripted and applied.after_event >= self.forked_at for applied in self.world.applied)
+
+    def find_last_shared_id(self, other: Branch) -> int:
+        """Return the ID of the last event that this branch has in common with another, or -1 if there is none."""
+        others = dict(other._iter_ancestry())
+        return next((min(last_id, others[branch]) for branch, last_id in self._iter_ancestry() if branch in others), -1)
+
+    def _iter_ancestry(self) -> Iterator[tuple[Branch, int]]:
+        """Yield this branch and then its ancestors, each with the ID of the last event that this branch has of it."""
+        branch: Branch | None = self
+        last_id = len(self.timeline) - 1
+        while branch is not None:
+            yield branch, last_id
+            last_id = min(last_id, branch.forked_at)
+            branch = branch.parent
 
     def to_scenario(self) -> Scenario:
         """Return a scenario that reproduces this branch, including the user's interventions."""
