@@ -66,6 +66,7 @@ def show_step(viewer: Session, chapter: Chapter, index: int) -> Stepper:
     """Move a chapter's viewer to one of its steps, and return a stepper that has the `step` and the `headline`."""
     moment = chapter.steps[index].moment
     previous_index = max((earlier for earlier in chapter.slide_indexes if earlier < index), default=index)
+    viewer.shows_slides = True
     viewer.trips = _SlideTrips(moment.time_ns - chapter.steps[previous_index].moment.time_ns)
     stepper = Stepper(viewer, chapter.look.layers)
     viewer.seek_exactly(moment)

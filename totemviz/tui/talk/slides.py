@@ -179,7 +179,7 @@ def _prepare_picture(viewer: Session, step: Step | None, look: Look) -> Callable
     if look.view == Page.CLUSTER:
         scene = build_scene(context, PICTURE_LAYERS[look.picture])
         return lambda columns, rows: draw_scene(
-            scene, columns, max(rows, measure_ideal_height(scene, columns)), selected=node
+            scene, columns, max(rows, measure_ideal_height(scene, columns)), selected=node, is_slide=True
         )
 
     def draw(columns: int, rows: int) -> Canvas:

@@ -21,7 +21,8 @@ from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 
-_MIN_WIDTHS = {WIDE_WIDTH: 116, 36: 72}
+_NARROW_WIDTH = 36
+_MIN_WIDTHS = {WIDE_WIDTH: 116, _NARROW_WIDTH: 72}
 """The width that the Cluster view needs for each width of an inspector beside the picture."""
 _TOKEN_HEIGHT = 14
 _BRIEF_TOKEN_HEIGHT = 9
@@ -32,12 +33,14 @@ _MESSAGE_HEIGHT = 5
 _PICTURE_MARGIN = 2
 
 
-def place_inspector(scene: ClusterScene, width: int, height: int) -> tuple[Region, Region]:
+def place_inspector(scene: ClusterScene, width: int, height: int, *, is_slide: bool = False) -> tuple[Region, Region]:
     """Return the regions of the picture and the inspector, which is beside the picture or else below it.
 
-    With the rack, it takes the first place that leaves room for the most boxes.
+    With the rack, it takes the first place that leaves room for the most boxes. On a slide, it is narrow, because
+    most steps fill only a few rows of a wide one, and the picture must not move from slide to slide.
     """
-    columns = [width - own_width for own_width, min_width in _MIN_WIDTHS.items() if width >= min_width]
+    own_widths = [_NARROW_WIDTH] if is_slide else _MIN_WIDTHS
+    columns = [width - own_width for own_width in own_widths if width >= _MIN_WIDTHS[own_width]]
     places = [(Region(0, 0, x - 1, height), Region(x, 0, width - x, height)) for x in columns]
     y = height // 2
     if not scene.is_lesson:  # The token gets more than half if it needs it, as long as each node keeps a row.
@@ -49,10 +52,11 @@ def place_inspector(scene: ClusterScene, width: int, height: int) -> tuple[Regio
 
 
 class Inspector:
-    """The picture of a scene's `subject` in `width` × `height` cells. Call `draw` once."""
+    """The picture of a scene's `subject` in `width` × `height` cells. Call `draw` once. A slide has no tips."""
 
-    def __init__(self, scene: ClusterScene, width: int, height: int) -> None:
+    def __init__(self, scene: ClusterScene, width: int, height: int, *, is_slide: bool = False) -> None:
         assert scene.subject is not None
+        self._is_slide = is_slide
         self._scene = scene
         self._state = scene.state
         self._subject = scene.subject
@@ -198,5 +202,5 @@ class Inspector:
             self._add_heading(title, Tone.FAINT, node.ring_id if node.state == OPERATIONAL else None)
             if node.state == OPERATIONAL and node.ring_id:
                 self._sheet.add_meaning("orf_token", "ring_id", f"ring {node.ring_id}")
-            if self._scene.is_partitioned and not self._state.is_from_logs:
+            if self._scene.is_partitioned and not self._state.is_from_logs and not self._is_slide:
                 self._sheet.add_note("To follow the token of a ring, select one of its nodes.", Tone.DIM)
