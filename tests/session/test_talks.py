@@ -23,10 +23,10 @@ from totemviz.session.storage.talk_storage import restore_talk, serialize_talk
 from totemviz.session.talk import Look
 from totemviz.session.talks.chapter_drafts import summarize_run_job
 from totemviz.session.talks.chapter_viewer import create_viewer, show_step
-from totemviz.session.undo import redo, start_over_job
+from totemviz.session.undo import redo, start_over_job, undo_job
 from totemviz.session.variants import switch_host_model_job
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import SendMessage
+from totemviz.sim.interventions import DropToken, SendMessage
 from totemviz.sim.interventions.disks import StallDisk
 from totemviz.sim.interventions.hosts import CutPower
 from totemviz.sim.saved_talk import LOOK_NAMES
@@ -53,16 +53,77 @@ def play(lecturer, count):
     return [lecturer.stepper.forward() and lecturer.session.moment for _ in range(count)]
 
 
-def test_a_chapter_has_the_steps_that_the_user_saw_since_the_first_action():
+def play_message(lecturer, nodeid):
+    """Send a message, step to its outcome, and return the moment of each step."""
+    lecturer.act(SendMessage(node=nodeid))
+    seen = [lecturer.session.moment]
+    while not lecturer.stepper.is_at_outcome:
+        seen += play(lecturer, 1)
+    return seen
+
+
+def list_choices(lecturer):
+    return [list_moments(draft.chapter) for draft in lecturer.list_drafts()]
+
+
+def test_a_chapter_has_the_steps_that_the_user_saw_and_can_begin_at_each_action():
+    lecturer = Lecturer()
+    idle = [lecturer.session.moment, *play(lecturer, 2)]
+    first = play_message(lecturer, 1) + play(lecturer, 3)
+    second = play_message(lecturer, 1)
+    lecturer.stepper.back()
+    second.pop()
+    assert list_choices(lecturer) == [idle + first + second, first + second, second, second[-1:]]
+    assert lecturer.session.moment == second[-1]
+
+
+def test_idle_laps_that_the_user_has_not_stepped_through_are_no_steps():
+    lecturer = Lecturer()
+    first = play_message(lecturer, 1)
+    replace(lecturer.stepper, skips_idle_ring=True, is_endless=True).forward(lecturer.session.cursor_time_ns + SECOND)
+    second = play_message(lecturer, 2)
+    assert list_choices(lecturer)[0] == first + second
+
+
+def test_a_chapter_continues_the_previous_one_across_experiments():
+    lecturer = Lecturer()
+    lecturer.act(SendMessage(node=1))
+    lecturer.keep("Queued", "", {})
+    rest = play(lecturer, 1)
+    while not lecturer.stepper.is_at_outcome:
+        rest += play(lecturer, 1)
+    rest += play_message(lecturer, 2)
+    assert list_choices(lecturer)[0] == rest
+
+
+@pytest.mark.parametrize("way_back", ["undo", "step", "start over"])
+def test_after_going_back_a_chapter_has_only_what_no_chapter_has(way_back):
     lecturer = Lecturer()
     play(lecturer, 2)
-    lecturer.act(SendMessage(node=1))
-    seen = [lecturer.session.moment, *play(lecturer, 5)]
-    lecturer.stepper.back()
-    whole, moment = lecturer.list_drafts()
-    assert list_moments(whole.chapter) == seen[:-1]
-    assert list_moments(moment.chapter) == [seen[-2]]
-    assert lecturer.session.moment == seen[-2]
+    play_message(lecturer, 1)
+    play_message(lecturer, 2)
+    lecturer.keep("Two messages", "", {})
+    if way_back == "step":
+        for _ in range(3):
+            lecturer.stepper.back()
+    else:
+        run_job((undo_job if way_back == "undo" else start_over_job)(lecturer.session))
+    lecturer.act(DropToken())
+    seen = [lecturer.session.moment, *play(lecturer, 2)]
+    assert list_choices(lecturer)[0] == seen
+
+
+def test_a_chapter_on_a_branch_counts_for_the_steps_that_its_parent_shares():
+    lecturer = Lecturer()
+    seen = play_message(lecturer, 1)
+    main = lecturer.session.branch
+    lecturer.session.seek_exactly(seen[2])
+    lecturer.act(DropToken())
+    lecturer.keep("A detour", "", {})
+    assert lecturer.session.branch is not main
+    lecturer.session.switch_branch(main)
+    lecturer.session.seek_exactly(seen[-1])
+    assert list_choices(lecturer)[0] == seen[3:]
 
 
 @pytest.mark.slow
@@ -75,24 +136,29 @@ def test_the_next_chapter_begins_after_the_previous_one_and_names_the_inherited_
     lecturer.keep("The stall", "", {})
     lecturer.act(CutPower(node=1))
     second_part = [lecturer.session.moment, *play(lecturer, 1)]
-    new, whole, _ = lecturer.list_drafts()
+    new, *_, whole = lecturer.list_drafts()
     assert list_moments(new.chapter)[-2:] == second_part
     assert list_moments(whole.chapter) == first_part + list_moments(new.chapter)
     assert "disk" in new.inherited_faults
     assert "C" in new.inherited_faults
     assert "power" not in new.inherited_faults
     assert whole.inherited_faults == ""
+    assert (new.repeats_steps, whole.repeats_steps) == (False, True)
 
 
 @pytest.mark.slow
-def test_a_chapter_that_is_too_long_is_not_offered():
+def test_the_steps_beyond_the_limit_go_to_the_next_chapter():
     lecturer = Lecturer()
     lecturer.look = Look(step_size=StepSize.EVENT)
     lecturer.act(CutPower(node=3))
-    play(lecturer, MAX_CHAPTER_STEPS - 1)
-    assert [len(draft.chapter.steps) for draft in lecturer.list_drafts()] == [MAX_CHAPTER_STEPS, 1]
-    play(lecturer, 1)
-    assert [len(draft.chapter.steps) for draft in lecturer.list_drafts()] == [1]
+    seen = [lecturer.session.moment, *play(lecturer, MAX_CHAPTER_STEPS - 1)]
+    assert list_choices(lecturer) == [seen, seen[-1:]]
+    assert not lecturer.list_drafts()[0].is_cut_short
+    rest = play(lecturer, 2)
+    assert list_choices(lecturer)[0] == seen
+    assert lecturer.list_drafts()[0].is_cut_short
+    lecturer.keep("The first part", "", {})
+    assert list_choices(lecturer)[0] == rest
 
 
 @pytest.mark.slow

@@ -267,11 +267,66 @@ async def test_starting_over_returns_to_the_ring_and_the_dialog_fits_a_small_scr
         await step(user)
         await user.press("*")
         assert isinstance(user.app.screen, KeepDialog)
-        for text in ("Keep chapter 2", "inherits", "Steps to keep", "esc cancel"):
+        for text in ("Keep chapter 2", "Before this chapter", "Steps to keep", "esc cancel"):
             assert text in user.text
         await user.press("escape", "2", "0")
         assert user.simulator.look == ("cluster", "ring", "step", False, 0)
         assert not user.workspace.simulation.world.applied
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("commands", "keys", "picture"),
+    [
+        ((), (), Picture.RACK),
+        (("talk.new",), ("enter",), Picture.RING),
+        (("talk.new",), ("enter", "w"), Picture.RACK),
+        ((), ("*", "escape"), Picture.RING),
+        ((), ("*", "enter", "0"), Picture.RING),
+    ],
+)
+async def test_a_fault_switches_the_picture_only_outside_a_talk(commands, keys, picture):
+    async with drive(open_sandbox(), SIZE) as user:
+        for command_id in commands:
+            await user.command(command_id)
+        await user.press(*keys, "x", "up", "enter")
+        await user.submit("cut the power")
+        assert user.workspace.simulation.world.applied
+        assert user.workspace.picture is picture
+
+
+@pytest.mark.slow
+async def test_preparing_a_talk_continues_on_another_cluster_and_ends_at_the_start_screen():
+    async with drive(open_sandbox(), SIZE) as user:
+        await user.press("t", "escape")
+        await user.command("sandbox")
+        assert user.workspace.is_preparing_talk
+        await user.command("menu")
+        assert not user.workspace.is_preparing_talk
+
+
+@pytest.mark.slow
+async def test_choosing_a_later_action_changes_the_steps_and_the_suggested_title():
+    async with drive(open_sandbox(), SIZE) as user:
+        await user.press("m", "right", "*", "escape", "x", "enter")
+        fault = user.workspace.session.moment
+        await user.press("right", "*", "tab", "tab", "right", "enter")
+        (chapter,) = user.workspace.simulation.talk.chapters
+        assert chapter.steps[0].moment == fault
+        assert "power" in chapter.title
+
+
+@pytest.mark.slow
+async def test_a_slide_gives_the_picture_most_of_the_width():
+    def find_inspector_x() -> int:
+        return next(line.rindex("◆ token") for line in user.lines[3:] if "ring 1." in line)
+
+    async with drive(open_sandbox(), (120, 40)) as user:
+        user.simulator.wants_inspector = True
+        await user.press("right")
+        assert find_inspector_x() < 60
+        await user.press("*", "enter", "pagedown")
+        assert find_inspector_x() > 80
 
 
 @pytest.mark.slow

@@ -1,7 +1,8 @@
 """Finds the steps that a new chapter can consist of."""
 
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice, pairwise
 from typing import NamedTuple
 
 from totemviz.events.events import Intervened
@@ -9,6 +10,7 @@ from totemviz.jobs import Job
 from totemviz.model.narration.cause_text import describe_faults
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.spans.periods import list_roots
+from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Moment
 from totemviz.session.branches import Branch
 from totemviz.session.session import Session
@@ -22,68 +24,117 @@ _STAGES_PER_VISIT = 4
 
 
 class Draft(NamedTuple):
-    """A chapter without a title, and a clause about the earlier faults that are still in effect at its start, or ""."""
+    """A chapter that the user can keep.
+
+    Attributes:
+        chapter: The chapter, without a title.
+        inherited_faults: A clause about the earlier faults that are still in effect at its start, or "".
+        is_cut_short: Whether the chapter ends before the cursor, because it has reached `MAX_CHAPTER_STEPS`.
+        repeats_steps: Whether the chapter begins before the end of the previous chapter.
+    """
 
     chapter: Chapter
     inherited_faults: str
+    is_cut_short: bool
+    repeats_steps: bool
 
 
 def list_drafts_job(session: Simulation, look: Look) -> Job[list[Draft]]:
-    """Return a job that lists the chapters that could end at the cursor, with the most likely one first.
+    """Return a job that lists the chapters that could lead to the cursor, without duplicates.
 
-    These are the new steps since the previous chapter, all steps of the experiment, and only the last step. A chapter
-    that would be too long or a duplicate is left out.
+    The first one has every step since the previous chapter or the clean start. The next ones begin at each later
+    action, followed by one that has only the cursor's step. If the previous chapter ends inside the latest experiment,
+    the last one has that whole experiment.
 
     Yields:
         0.0 periodically. The work happens only while the job is iterated.
     """
-    state = session.cursor.state
-    experiment = state.experiment or next(reversed(state.ended_experiments), None)
-    starts = [] if experiment is None else [Moment(experiment.start_ns, experiment.start_id - 1)]
-    previous_end = _find_previous_end(session)
-    if previous_end is not None and all(previous_end > start for start in starts):
-        starts.insert(0, previous_end)
-
-    drafts: dict[int, Draft] = {}
-    for start in starts:
-        draft = yield from _draft_job(session, look, start)
-        if len(draft.chapter.steps) <= MAX_CHAPTER_STEPS:
-            drafts.setdefault(len(draft.chapter.steps), draft)
-    drafts.setdefault(1, (yield from _draft_job(session, look, session.moment)))
-    return list(drafts.values())
-
-
-def _find_previous_end(session: Simulation) -> Moment | None:
-    """Return the latest end of a chapter up to the cursor, or None. A branch shares the beginning of its parent."""
-    ends: list[Moment] = []
-    branch: Branch | None = session.branch
-    last_shared_id = session.cursor.position
-    while branch is not None:
-        own_ends = (chapter.steps[-1].moment for chapter in session.talk.chapters if chapter.branch is branch)
-        ends += (end for end in own_ends if end <= session.moment and end.event_id <= last_shared_id)
-        last_shared_id = min(last_shared_id, branch.forked_at)
-        branch = branch.parent
-    return max(ends, default=None)
-
-
-def _draft_job(session: Simulation, look: Look, start: Moment) -> Job[Draft]:
-    """Return a job that drafts a chapter from the step after `start` to the cursor. It gives up if that is too long."""
     end = session.moment
-    excerpt = BranchExcerpt(session.branch, start, end)
+    idle_steps = _list_idle_steps(session)
+    previous_end = _find_previous_end(session)
+    starts = _list_starts(session, previous_end, idle_steps)
+
+    excerpt = BranchExcerpt(session.branch, min(starts), end)
     excerpt.script_end_ns = session.script_end_ns
     if end.time_ns <= session.demo_end_ns:
         excerpt.demo_end_ns = session.demo_end_ns
-    inherited_faults = _describe_ongoing_faults(excerpt)
+    faults: dict[Moment, str] = {}
+    steps = {end}
+    for start, stop in pairwise([*sorted(starts), end]):
+        excerpt.seek_exactly(start)
+        faults[start] = _describe_ongoing_faults(excerpt)
+        steps.update((yield from _list_steps_job(excerpt, look, stop)))
+    for moment in idle_steps if look.step_size is StepSize.STEP else ():  # The other sizes never skip an idle ring.
+        excerpt.seek_exactly(moment)
+        if Stepper(excerpt, look.layers).step is not None:  # The user might have seen it in another picture.
+            steps.add(moment)
+        yield 0.0
 
-    stepper = Stepper(excerpt, look.layers, look.step_size)
-    steps: list[KeptStep] = []
-    while excerpt.moment < end and len(steps) < MAX_CHAPTER_STEPS:
-        result = yield from stepper.forward_job(end.time_ns)
-        if result not in (MoveResult.STEP, MoveResult.OUTCOME) or excerpt.moment >= end:
+    drafts: dict[Moment, Draft] = {}
+    for start in starts:
+        moments = sorted(moment for moment in steps if moment > start) or [end]
+        kept = moments[:MAX_CHAPTER_STEPS]
+        ends_demo = kept[-1].time_ns == session.demo_end_ns
+        chapter = Chapter("", session.branch, look, tuple(map(KeptStep, kept)), ends_demo=ends_demo)
+        repeats_steps = previous_end is not None and start < previous_end
+        drafts.setdefault(kept[0], Draft(chapter, faults[start], kept != moments, repeats_steps))
+    return list(drafts.values())
+
+
+def _list_starts(session: Simulation, previous_end: Moment | None, idle_steps: list[Moment]) -> list[Moment]:
+    """Return the moment before the first step of each draft, in the order of the drafts and without duplicates."""
+    end = session.moment
+    applied = (action for action in session.world.applied if not action.with_previous)
+    actions = [Moment(int(action.at), action.after_event) for action in applied if action.after_event < end.event_id]
+    before_idle_steps = [moment._replace(event_id=moment.event_id - 1) for moment in idle_steps[:1]]
+    state = session.cursor.state
+    experiment = state.experiment or next(reversed(state.ended_experiments), None)
+    before_experiment = [] if experiment is None else [Moment(experiment.start_ns, experiment.start_id - 1)]
+    first = previous_end or min([*actions, *before_idle_steps, *before_experiment], default=end)
+    later = [start for start in actions if start > first]
+    earlier = [start for start in before_experiment if start < first]
+    return list(dict.fromkeys([first, *later, end, *earlier]))
+
+
+def _list_steps_job(excerpt: Session, look: Look, stop: Moment) -> Job[list[Moment]]:
+    """Return a job that lists the steps after the cursor up to `stop`, but no more than a chapter can have.
+
+    Like playback, it skips the visits of an idle ring.
+    """
+    stepper = Stepper(excerpt, look.layers, look.step_size, skips_idle_ring=True)
+    moments: list[Moment] = []
+    while excerpt.moment < stop and len(moments) < MAX_CHAPTER_STEPS:
+        result = yield from stepper.forward_job(stop.time_ns)
+        if result not in (MoveResult.STEP, MoveResult.OUTCOME) or excerpt.moment > stop:
             break
-        steps.append(KeptStep(excerpt.moment))
-    ends_demo = end.time_ns == session.demo_end_ns
-    return Draft(Chapter("", session.branch, look, (*steps, KeptStep(end)), ends_demo=ends_demo), inherited_faults)
+        moments.append(excerpt.moment)
+    return moments
+
+
+def _list_idle_steps(session: Simulation) -> list[Moment]:
+    """Return the steps of an idle ring that the user has gone through on the way to the cursor, in time order."""
+    on_branches = (_iter_passed(session, branch, branch.idle_steps) for branch in session.branches)
+    return sorted(set(chain.from_iterable(on_branches)))
+
+
+def _find_previous_end(session: Simulation) -> Moment | None:
+    """Return the latest step on the way to the cursor that a chapter already has, or None."""
+    kept: list[Moment] = []
+    for chapter in session.talk.chapters:
+        assert chapter.branch is not None
+        kept += _iter_passed(session, chapter.branch, (step.moment for step in chapter.steps))
+    return max(kept, default=None)
+
+
+def _iter_passed(session: Simulation, branch: Branch, moments: Iterable[Moment]) -> Iterator[Moment]:
+    """Yield those of a branch's moments that the current branch also passes through, up to the cursor."""
+    last_shared_id = session.branch.find_last_shared_id(branch)
+    for moment in moments:
+        if moment <= session.moment and moment.event_id <= last_shared_id:
+            # A moment can lie between two events, where only one of the branches has an action.
+            is_before_next_event = session.timeline.position_at(moment.time_ns - 1) <= moment.event_id
+            if is_before_next_event:
+                yield moment
 
 
 def _describe_ongoing_faults(session: Session) -> str:

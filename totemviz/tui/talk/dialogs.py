@@ -8,9 +8,10 @@ from textual import on
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.content import Content
-from textual.widgets import Label
+from textual.widgets import Input, Label
 
 from totemviz.formatting import format_count
+from totemviz.model.narration.formatting import format_node
 from totemviz.sanitize import escape_controls
 from totemviz.session.simulation import Simulation
 from totemviz.session.talk import Chapter, Talk
@@ -36,7 +37,7 @@ def explain_talks(keymap: Keymap) -> str:
     return (
         f"1. Send a message or inject a fault, and press {step} to step.\n"
         f"2. Press {keep} to keep those steps as a chapter.\n"
-        f"3. Press {restart} to play the next part on a clean cluster.\n"
+        f"3. Play the next part. For a clean cluster, press {restart} first.\n"
         f"4. Press {page} to present, and {save} to save.\n"
         f"5. For a handout, press {export}."
     )
@@ -86,9 +87,7 @@ class KeepDialog(PromptDialog[Chapter]):
         self._draft = drafts[0]
         self._remark = remark
         self._keymap = keymap
-        first_headline, _ = self._read_headlines()
-        title = truncate(first_headline.removesuffix("."), MAX_TITLE_CHARS)
-        fields = [PromptField("Title", title), PromptField(NOTE_LABEL)]
+        fields = [PromptField("Title", self._suggest_title()), PromptField(NOTE_LABEL)]
         super().__init__(f"Keep chapter {len(session.talk.chapters) + 1}", fields, self._create_chapter, "keep")
 
     def compose_content(self) -> ComposeResult:
@@ -101,16 +100,28 @@ class KeepDialog(PromptDialog[Chapter]):
         yield error
 
     def _describe_choice(self, index: int) -> tuple[str, str]:
-        counts = [len(draft.chapter.steps) for draft in self._drafts]
-        if counts[index] == 1:
+        draft = self._drafts[index]
+        count = len(draft.chapter.steps)
+        if count == 1:
             return str(index), "only this moment"
-        is_all = counts[index] == max(counts)
-        return str(index), f"all {counts[index]} steps" if is_all else f"the {counts[index]} new steps"
+        if draft.repeats_steps:
+            return str(index), f"{count} steps, including some that are already kept"
+        if index > 0:
+            return str(index), f"{count} steps, from a later action"
+        return str(index), f"the first {count} steps" if draft.is_cut_short else f"all {count} steps"
 
     @on(ChoiceField.Changed)
     def choose_draft(self, message: ChoiceField.Changed) -> None:
+        title = self.query_one("#input-0", Input)
+        has_own_title = title.value != self._suggest_title()
         self._draft = self._drafts[int(message.field.value)]
         self.query_one("#summary", Label).update(self._summarize())
+        if not has_own_title:
+            title.value = self._suggest_title()
+
+    def _suggest_title(self) -> str:
+        first_headline, _ = self._read_headlines()
+        return truncate(first_headline.removesuffix("."), MAX_TITLE_CHARS)
 
     def _read_headlines(self) -> tuple[str, str]:
         """Return the first sentences of the first and the last step of the selected draft."""
@@ -120,17 +131,24 @@ class KeepDialog(PromptDialog[Chapter]):
         return escape_controls(first), escape_controls(last)
 
     def _summarize(self) -> Content:
-        chapter, inherited_faults = self._draft
+        draft = self._draft
         first, last = (truncate(headline, _HEADLINE_WIDTH) for headline in self._read_headlines())
-        lines = [Content.styled(describe_extent(chapter), "$foreground")]
-        if len(chapter.steps) > 1:
+        extent = describe_extent(draft.chapter)
+        if nodeid := draft.chapter.look.node:  # All steps take its point of view, even those before it was selected.
+            extent += f", with {format_node(self._session.cursor.state, nodeid)} selected"
+        lines = [Content.styled(escape_controls(extent), "$foreground")]
+        if len(draft.chapter.steps) > 1:
             lines += [Content(f"From  {first}"), Content(f"To    {last}")]
+            if draft.inherited_faults:
+                lines.append(Content(escape_controls(f"Before this chapter, {draft.inherited_faults}.")))
         elif len(self._drafts) == 1:
-            lines.append(Content(f"To keep more, act first, and then go through up to {MAX_CHAPTER_STEPS} steps."))
-        if inherited_faults and len(chapter.steps) > 1:
-            restart = self._keymap.describe("restart")
-            warning = f"This chapter inherits a fault ({inherited_faults}). To start clean, cancel and press {restart}."
-            lines.append(Content.styled(escape_controls(warning), "$warning"))
+            lines.append(Content("To keep more, cancel and go through some steps first."))
+        if draft.is_cut_short:
+            keep = self._keymap.describe("chapter.keep")
+            warning = (
+                f"A chapter has at most {MAX_CHAPTER_STEPS} steps. To keep the rest, press {keep} again afterward."
+            )
+            lines.append(Content.styled(warning, "$warning"))
         if self._remark:
             lines.append(Content(self._remark))
         return Content("\n").join(lines)

@@ -47,6 +47,7 @@ class TalkEditor:
         """Offer to keep the steps that led to the cursor. If the step is part of the talk, edit its notes instead."""
         workspace = self._workspace
         workspace.playback.pause()
+        workspace.has_begun_talk = True
         look = self._stage.look
         same_steps = (place for place in self._presenter.list_places_at_cursor() if place.chapter.look == look)
         if place := self._presenter.shown_place or next(same_steps, None):
@@ -60,12 +61,14 @@ class TalkEditor:
     def _prepare_dialog_job(self, look: Look) -> Job[KeepDialog]:
         drafts = yield from list_drafts_job(self._session, look)
         remark = "Comparisons and filters aren't kept." if self._stage.has_overlay else ""
-        if look.view == "cluster" and look.picture is Picture.RACK:  # A fault selects the rack, which skips Totem.
+        if look.view == "cluster" and look.picture is Picture.RACK:  # The rack skips Totem's membership protocol.
             on_ring: list[Draft] = yield from list_drafts_job(self._session, look._replace(picture=Picture.RING))
             if (count := len(on_ring[0].chapter.steps)) > len(drafts[0].chapter.steps):
                 key = self._workspace.keymap.describe("subject")
-                remark = f"The ring shows {count} steps. To keep those, cancel and press {key}."
-        return KeepDialog(self._session, drafts, remark, self._workspace.keymap)
+                remark += (
+                    f" The ring has {count} steps in all, but no files or disks. For the ring, cancel and press {key}."
+                )
+        return KeepDialog(self._session, drafts, remark.strip(), self._workspace.keymap)
 
     def _add(self, chapter: Chapter) -> None:
         talk = self._session.talk
@@ -74,7 +77,7 @@ class TalkEditor:
         restart, present = map(self._workspace.keymap.describe, ("restart", "page.down"))
         number = len(talk.chapters) + 1
         self._workspace.show_notice(
-            f"Kept chapter {number}. Press {restart} for a clean cluster, or {present} to present."
+            f"Kept chapter {number}. Continue, or press {restart} for a clean cluster or {present} to present."
         )
 
     # Editing a step
@@ -135,6 +138,7 @@ class TalkEditor:
         """Open the list of chapters. It begins at `selected`, or else at the chapter that was shown or kept last."""
         talk = self._session.talk
         self._workspace.playback.pause()
+        self._workspace.has_begun_talk = True
         self._workspace.refresh()
         details = ", ".join(filter(None, (talk.author, format_count(len(talk.chapters), "chapter"))))
         items: list[MenuItem[object]] = [
