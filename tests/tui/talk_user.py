@@ -3,6 +3,7 @@
 import shutil
 from functools import cache
 from pathlib import Path
+from unittest.mock import patch
 
 from tests.examples.talk_script import Lecturer
 from tests.tui.harness import User
@@ -72,12 +73,12 @@ async def step(user: User) -> None:
 
 
 def capture_view(user: User) -> Frame:
-    """Return the picture on the screen, at the size of a slide."""
+    """Return the picture on the screen, with the size and the layout of a slide."""
     look = user.simulator.look
     is_plain = look.view == "cluster" and not look.has_inspector
     columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
     view = user.simulator.views.visible_content
-    with user.app._context():
+    with user.app._context(), patch.object(view.render_context.session, "shows_slides", new=True):
         canvas = view.draw(view.render_context, columns, rows)
     return Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)])
 
