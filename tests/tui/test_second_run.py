@@ -36,7 +36,7 @@ async def test_first_result_appears_before_the_second_run_which_one_key_opens_an
         await user.wait_until(lambda: narration.text.startswith("Outcome"))
         assert user.simulator.second_run.is_pending
         assert "nearly fenced" in narration.sentences[0]
-        assert "isn't final" in narration.text
+        assert "isn't final" in narration.text and "% done" in narration.text
         first_branch, moment = workspace.session.branch, workspace.session.moment
         await user.press("c")  # The key does nothing yet, and this waits for the repeats.
         assert not workspace.is_comparing

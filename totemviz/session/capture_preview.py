@@ -92,7 +92,7 @@ class CapturePreviewSession(Session):
     def data_warning(self) -> str:
         if not self.is_growing:
             return self._error
-        return f"Showing the start of the capture while the rest loads ({get_read_fraction(self._sources):.0%})."
+        return f"Showing the start of the capture while the rest loads ({get_read_fraction(self._sources):.0%} done)."
 
 
 def _find_first_problem(capture: Recording) -> int:

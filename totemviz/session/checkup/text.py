@@ -98,7 +98,7 @@ def describe_differences(checkup: Checkup) -> str:
 def describe_progress(checkup: Checkup) -> str:
     """Return what an unfinished checkup is doing."""
     stage, share = checkup.measure_progress()
-    return f"Step {stage + 1} of {len(Stage)}: {_STAGE_TEXTS[stage]} ({share:.0%})"
+    return f"Step {stage + 1} of {len(Stage)}: {_STAGE_TEXTS[stage]} ({share:.0%} done)"
 
 
 def describe_result(row: Row) -> str:

@@ -135,7 +135,7 @@ class SecondRunController:
         if self._runner is None or not self._is_shown:
             return ""
         percent = int(100 * self._runner.progress) // PROGRESS_STEP_PERCENT * PROGRESS_STEP_PERCENT
-        return f"This isn't final, because it was a close call that is being repeated with other timing ({percent}%)."
+        return f"This isn't final, because it was a close call. The repeats with other timing are {percent}% done."
 
     def describe(self) -> VerdictText:
         """Return what the repeats add to the outcome on the screen."""

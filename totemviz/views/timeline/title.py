@@ -93,7 +93,7 @@ def _list_summaries(surface: RunCanvas) -> list[str]:
         progress = scene.explanation.rerun_progress
         if progress is None:
             return [scene.explanation.title, "Causes"]
-        return [f"Testing which actions mattered… {progress:.0%}", f"Testing… {progress:.0%}"]
+        return [f"Testing which actions mattered… {progress:.0%} done", f"Testing… {progress:.0%} done"]
     if len(scene.runs) > 1 and not surface.incident.tiles:
         return ["No problem found"]
     outcomes = list_outcomes(tile for tile in surface.incident.tiles if tile.time_ns <= surface.cursor_ns)

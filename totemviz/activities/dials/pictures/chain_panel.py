@@ -212,7 +212,7 @@ class ChainPanel:
     def _describe_progress(self) -> str:
         if self._chain.is_delegated:  # The chain runs in another process, which doesn't report progress.
             return "Simulating…"
-        return f"Simulating… {self._chain.progress:.0%}"
+        return f"Simulating… {self._chain.progress:.0%} done"
 
     def _draw_plot(self, area: Region) -> None:
         if self._run is None or self._chain.error:
