@@ -112,8 +112,8 @@ def open_sandbox(workspace: Workspace, cluster: Scenario, on_opened: Callable[[]
 
     def show_advice() -> None:
         fault, palette = map(workspace.keymap.describe, ("fault", "palette"))
-        choice = workspace.keymap.choose_wording(keys="type a fault, such as “backup.”", touch="choose a fault.")
-        workspace.show_notice(f"Press {fault} and {choice} For dials, press {palette}.")
+        choice = workspace.keymap.choose_wording(keys="twice to find a fault, such as “backup.”", touch="for a fault.")
+        workspace.show_notice(f"Press {fault} {choice} For dials, press {palette}.")
         on_opened()
 
     _start(workspace, simulation, simulation.warm_up_job(), show_advice)
