@@ -111,10 +111,11 @@ def isolate_shared_fixtures(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def start_with_empty_directories(tmp_path_factory):
-    """Give each test its own directories for the cache and the state, which are created only if they are used."""
+    """Give each test its own cache, state, and settings, which are created only if they are used."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TOTEMVIZ_CACHE_DIR", str(tmp_path_factory.getbasetemp() / f"cache-{uuid4()}"))
         patch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path_factory.getbasetemp() / f"state-{uuid4()}"))
+        patch.setenv("TOTEMVIZ_CONFIG", str(tmp_path_factory.getbasetemp() / f"config-{uuid4()}.toml"))
         yield
 
 

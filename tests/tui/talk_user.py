@@ -4,6 +4,8 @@ import shutil
 from functools import cache
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from tests.examples.talk_script import Lecturer
 from tests.tui.harness import User
 from tests.tui.sessions import started
@@ -66,7 +68,7 @@ async def step(user: User) -> None:
     user.send_keys("right")
     await user.wait_for_input()
     if user.workspace.playback.is_moving:
-        user.workspace.playback.step_forward(is_key_held=True)
+        user.workspace.playback.step_forward()
     await user.wait_until(lambda: not user.workspace.playback.is_moving)
     await user.settle()
 
@@ -78,6 +80,8 @@ def capture_view(user: User) -> Frame:
     columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
     view = user.simulator.views.visible_content
     with user.app._context():
+        if look.view == "cluster":  # Slides have no keys.
+            view.render_context = replace(view.render_context, inspect_key="")
         canvas = view.draw(view.render_context, columns, rows)
     return Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)])
 

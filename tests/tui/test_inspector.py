@@ -14,16 +14,16 @@ FIELD = "token_seq"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("size", "is_open"), [((45, 24), False), ((119, 40), False), ((120, 40), True)])
-async def test_the_key_toggles_it_and_the_arrow_keys_keep_working(size, is_open) -> None:
+@pytest.mark.parametrize("size", [(45, 24), (120, 40), (200, 60)])
+async def test_the_key_toggles_it_and_the_arrow_keys_keep_working(size) -> None:
     async with drive(TotemvizApp(started()), size) as user:
         await user.press("right")
-        assert (FIELD in user.text) == is_open
+        assert FIELD not in user.text
         await user.press("i")
         position = user.workspace.session.cursor.position
         await user.press("right")
         assert user.workspace.session.cursor.position > position
-        assert (FIELD in user.text) != is_open
+        assert FIELD in user.text
 
 
 async def test_it_is_closed_by_default_on_the_rack_and_opens_from_any_view() -> None:
@@ -38,7 +38,7 @@ async def test_it_is_closed_by_default_on_the_rack_and_opens_from_any_view() -> 
 @pytest.mark.slow
 async def test_a_lesson_keeps_the_stage_panel() -> None:
     async with drive(TotemvizApp(started()), (120, 40)) as user:
-        await user.press("i", "i")
+        await user.press("i")
         await user.app.run_action("open_activity('lesson', 'four-stages')")
         await user.settle()
         assert "retransmit check" in user.text and FIELD not in user.text
@@ -59,7 +59,7 @@ async def test_the_menu_of_the_token_shows_no_value_from_the_future() -> None:
 @pytest.mark.slow
 async def test_a_menu_leaves_the_fields_visible() -> None:
     async with drive(TotemvizApp(started()), (120, 40)) as user:
-        await user.press("m", "right", "right", "right")
+        await user.press("i", "m", "right", "right", "right")
         names = [user.find(f" {name} ") for name in ("rtr", "aru_addr", "fcc", "backlog", FIELD, "payload")]
         await user.press("d")
         for number in "123":

@@ -11,7 +11,7 @@ from tests.tui.sessions import started
 from totemviz.fileio.storage_paths import get_settings_path
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import Keymap
-from totemviz.tui.settings import SETTINGS_FORMAT, Settings, format_settings, load_settings, save_theme
+from totemviz.tui.settings import SETTINGS_FORMAT, Settings, format_settings, load_settings, save_setting
 
 FORMAT_1 = Path(__file__).parent / "data" / "settings-format-1"
 
@@ -126,14 +126,14 @@ def settings_path(monkeypatch):
 )
 def test_saving_a_theme_keeps_the_other_settings_and_the_comments(text, settings_path):
     settings_path.write_text(text)
-    save_theme("nord")
+    assert not save_setting("theme", "nord")
     saved = settings_path.read_text()
     assert tomllib.loads(saved) == tomllib.loads(text) | {"theme": "nord"}
     assert re.findall("#.*", saved) == re.findall("#.*", text)
 
 
 def test_saved_theme_takes_the_place_of_the_commented_default(settings_path):
-    save_theme("nord")
+    assert not save_setting("theme", "nord")
     assert load_settings() == Settings(theme="nord")
     uncommented = re.sub("(?m)^# ", "", settings_path.read_text())
     assert tomllib.loads(uncommented) == tomllib.loads(format_settings(Settings(theme="nord")))

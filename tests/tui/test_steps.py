@@ -109,7 +109,7 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
 
 
 @pytest.mark.slow
-async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_second_press_skips_a_wait_and_a_third_does_not_pass_the_step(monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG)
@@ -126,12 +126,12 @@ async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytes
             assert workspace.playback.motion is Motion.SKIPPING
             workspace.playback.step_forward()
         await user.settle()
-        assert workspace.playback.step.spans[0].state is State.FENCED
+        assert workspace.playback.step.spans[0].state is State.WATCHDOG_EXPIRED
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("interval_s", "is_held"), [(0.0, False), (0.03, True), (0.2, False)])
-async def test_only_a_held_key_loses_its_presses_during_a_wait(monkeypatch, interval_s: float, is_held: bool) -> None:
+@pytest.mark.parametrize("interval_s", [0.0, 0.03, 0.2])
+async def test_presses_during_a_wait_lead_to_only_one_step(monkeypatch, interval_s: float) -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await act(user, HANG)
         for _ in range(3):  # After these steps, the long wait for the watchdog begins.
@@ -148,8 +148,7 @@ async def test_only_a_held_key_loses_its_presses_during_a_wait(monkeypatch, inte
         await user.wait_for_input()
         while user.workspace.playback.is_moving:
             user.workspace.playback.play_frame()
-        for _ in range(1 if is_held else 7):  # The second press only skips the first wait.
-            assert stepper.back()
+        assert stepper.back()
         assert stepper.session.moment == start
 
 
@@ -279,7 +278,7 @@ async def test_a_test_message_is_labeled_with_its_text() -> None:
 @pytest.mark.parametrize(("count", "label"), [(2, "hello, hello #2"), (4, "hello and 3 more")])
 async def test_a_multicast_is_labeled_with_all_its_test_messages(count: int, label: str) -> None:
     async with drive(open_sandbox()) as user:
-        await user.press(*["m"] * count)
+        await user.press("i", *["m"] * count)
         for _ in range(3):
             if "multicasts" not in user.text:
                 await user.press("right")

@@ -57,8 +57,7 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
     async with drive(open_sandbox(), SIZE) as user:
         kept = []
         for move in (move for part in parts for move in (*part, "keep")):
-            # The other views can show the future, and an untouched sandbox has a tip that a talk leaves out.
-            is_comparable = user.simulator.page == "cluster" and not user.simulator.render_context.invitation
+            is_comparable = user.simulator.page == "cluster"  # The other views can show the future.
             picture = capture_view(user) if move == "keep" and is_comparable else None
             for key in MOVES[move]:
                 await (step(user) if key == "right" else user.press(key))

@@ -2,7 +2,7 @@
 
 `totemviz settings` prints the effective settings and the location of the file. Each setting except `keys` has an
 environment variable, such as `TOTEMVIZ_THEME`, that overrides the file. `NO_COLOR` is also honored. The app
-writes one setting itself, which is the theme that the user chooses.
+writes two settings itself when the user changes them: `theme` and `inspector`.
 
 Invalid settings never prevent startup, because commands and themes change between versions. They are ignored and
 reported in `Settings.ignored`.
@@ -51,6 +51,7 @@ class Settings(msgspec.Struct, frozen=True):
         theme: The name of the color theme.
         speed: The playback speed. At 1, an idle ring runs in real time.
         animations: Whether the token and the messages slide, and puzzles and exercises play automatically.
+        inspector: Whether the Cluster view opens with the inspector.
         tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
         keys: Custom keys, by command ID. A command that has lost a default key to another has its remaining keys.
@@ -60,6 +61,7 @@ class Settings(msgspec.Struct, frozen=True):
     theme: str = "totemviz-dark"
     speed: Annotated[float, msgspec.Meta(ge=MIN_SPEED, le=MAX_SPEED)] = 1.0
     animations: bool = True
+    inspector: bool = False
     tour: bool = True
     page: str = ""
     keys: dict[str, str] = {}
@@ -70,6 +72,7 @@ SETTING_DESCRIPTIONS = {
     "theme": "The color theme.",
     "speed": "The playback speed. At 1, an idle ring runs in real time.",
     "animations": "Whether the token and the messages slide, and puzzles and exercises play automatically.",
+    "inspector": "Whether the Cluster view opens with the inspector.",
     "tour": "Whether to begin with the start screen instead of the sandbox.",
     "page": "The URL of the web version. If it is set, a shared run is a link.",
 }
@@ -228,13 +231,22 @@ def format_settings(settings: Settings, prefix: str = "") -> str:
     return "\n".join([f"format = {SETTINGS_FORMAT}", *lines, "", "[keys]", *keys, ""])
 
 
-def save_theme(name: str) -> None:
-    """Set the theme in the user's settings file, and keep its other lines. A missing file is created.
+def save_setting(name: str, value: str | bool) -> str:
+    """Change a setting in the user's settings file, and keep its other lines. A missing file is created.
 
-    Raises:
-        UserError: The file is invalid or from a newer version, so it hasn't been changed.
-        OSError: The file can't be read or written.
+    Returns:
+        A sentence about why the file wasn't changed, as when it is invalid or from a newer version, or "" if it was.
     """
+    try:
+        _write_setting(name, value)
+    except OSError as error:
+        return f"{error.filename}: {error.strerror}."
+    except UserError as error:
+        return str(error)
+    return ""
+
+
+def _write_setting(name: str, value: str | bool) -> None:
     import tomlkit  # noqa: PLC0415 - slow to import
 
     path = get_settings_path()
@@ -244,9 +256,9 @@ def save_theme(name: str) -> None:
     text = read_small_text(path)
     file = parse_toml(text, path, dict[str, Any], _SettingsError, lambda _: "")
     read_format_number(file, SETTINGS_FORMAT, path)
-    if "theme" not in file:  # Use the template's line, which would be a duplicate if the user uncommented it later.
-        (line,) = (line for line in template.splitlines() if line.startswith("# theme "))
+    if name not in file:  # Use the template's line, which would be a duplicate if the user uncommented it later.
+        (line,) = (line for line in template.splitlines() if line.startswith(f"# {name} "))
         text = text.replace(line, line.removeprefix("# "), 1)
     document = tomlkit.parse(text)
-    document["theme"] = name
+    document[name] = value
     write_atomic(path, tomlkit.dumps(document))

@@ -6,45 +6,20 @@ import pytest
 
 from tests.tui import sessions
 from tests.tui.harness import drive
-from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
 from tests.views.cluster.situations import simulate
 from tests.views.synthetic import Story
 from totemviz.session.session import Session
-from totemviz.sim.scenario import ClusterSpec, Scenario, make_default_scenario
+from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.headless.recorder import record_app
 
 
 @pytest.mark.slow
-async def test_idle_sandbox_has_at_most_150_words_and_100_without_the_inspector() -> None:
+async def test_idle_sandbox_has_at_most_100_words_and_150_with_the_inspector() -> None:
     async with drive(TotemvizApp(started(make_default_scenario()))) as user:
-        assert len(re.findall(r"[\w.]+", user.text)) <= 150
-        await user.press("i")
         assert len(re.findall(r"[\w.]+", user.text)) <= 100
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("nodes", [1, 3, pytest.param(5, marks=pytest.mark.nightly)])
-async def test_sandbox_invites_a_click_until_the_first_action(nodes: int) -> None:
-    async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=nodes)))), (80, 24)) as user:
-        await user.press("right")
-        assert "click" in user.text
-        await user.press("m")
-        assert "click" not in user.text
-
-
-@pytest.mark.slow
-async def test_lessons_recordings_and_exports_do_not_invite_a_click() -> None:
-    simulation = started()
-    recording = Session(simulation.timeline)
-    recording.cursor.move_to(simulation.cursor.position)
-    for app in open_lesson("four-stages"), TotemvizApp(recording):
-        async with drive(app) as user:
-            assert not user.simulator.render_context.invitation
-    async with record_app(simulation) as recorder:
-        recorder.replay(range(simulation.cursor.position - 1, simulation.cursor.position + 1))
-        assert not any("click" in segment.text for frame in recorder.frames for row in frame.rows for segment in row)
+        await user.press("i")
+        assert len(re.findall(r"[\w.]+", user.text)) <= 150
 
 
 async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each() -> None:

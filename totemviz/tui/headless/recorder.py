@@ -73,14 +73,17 @@ async def record_app(
 ) -> AsyncIterator[ScreenRecorder]:
     """Return an async context manager that runs the app without a terminal, and provides a recorder for its screen.
 
-    The user's lesson progress and autosaves are neither read nor changed.
+    The user's settings, lesson progress, and autosaves are neither read nor changed.
 
     Args:
         session: The session to open, or None for the start screen.
         size: The (columns, rows) of the screen.
         settings: The settings, or None for the defaults.
     """
-    with TemporaryDirectory(prefix="totemviz-") as directory, patch.dict(os.environ, TOTEMVIZ_STATE_DIR=directory):
+    with (
+        TemporaryDirectory(prefix="totemviz-") as directory,
+        patch.dict(os.environ, TOTEMVIZ_STATE_DIR=directory, TOTEMVIZ_CONFIG=f"{directory}/config.toml"),
+    ):
         app = TotemvizApp(session, settings, start_screen=session is None)
         app.animation_level = "none"
         async with app.run_test(size=size):

@@ -55,7 +55,7 @@ class OpenStepList(OpenThing):
 
 @dataclass(eq=False)
 class OpenInspector(OpenThing):
-    """An inspector that was asked for. The one that a wide screen or a lesson has by default doesn't count."""
+    """An inspector that was asked for. The one that the settings or a lesson open by default doesn't count."""
 
     screen: ScreenApi
 
@@ -70,7 +70,7 @@ class OpenInspector(OpenThing):
         return self.screen.page is Page.CLUSTER and self.screen.shows_inspector
 
     def close(self) -> None:
-        self.screen.wants_inspector = False
+        self.screen.close_inspector()
 
 
 @dataclass(eq=False)

@@ -13,10 +13,24 @@ from totemviz.views.drawing.text import choose_label
 
 BOOTING_NOTICE = "The cluster is starting."
 
+OPENING_HEADLINE = "The nodes pass a token around the ring. Only the node that has it can send."
+
 NOTICE_MARGIN = 4
 """The columns of the screen that a notice can't use."""
 
 _LESSON_ADVICE = "Follow the instruction marked ▸."
+
+
+def invite_message(workspace: WorkspaceApi) -> str:
+    """Return the notice that suggests the first action in a sandbox."""
+    return f"Press {workspace.keymap.describe('send')} to send a message."
+
+
+def describe_wait(workspace: WorkspaceApi, *, is_skipping: bool) -> str:
+    """Return the notice for the time in which the cursor is on its way to a distant step."""
+    if is_skipping:
+        return "Skipping to the next step…"
+    return f"Waiting for the next step. Press {workspace.keymap.describe('step.next')} to skip the wait."
 
 
 def describe_demo_start(workspace: WorkspaceApi) -> str:

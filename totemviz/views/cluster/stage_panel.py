@@ -26,9 +26,10 @@ from totemviz.views.cluster.scene import (
     join_labels,
 )
 from totemviz.views.cluster.stage_labels import label_phases, label_stages
-from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.text import choose_label
 
 _HEADER_HEIGHT = 2
 _INDENT = len(" ▸ 1 ")
@@ -80,7 +81,23 @@ def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> Non
     The height of `region` must be one of `round_ring_layout.PANEL_HEIGHTS`.
     """
     assert scene.active_ring is not None
-    _draw(canvas, _describe(scene, scene.active_ring), region)
+    contents = _describe(scene, scene.active_ring)
+    _draw(canvas, contents, region)
+    if scene.inspect_key:
+        _offer_inspector(canvas, scene.inspect_key, contents.title, region)
+
+
+def _offer_inspector(canvas: Canvas, key: str, title: Label, panel: Region) -> None:
+    """Name the key that shows all fields, below the panel. The lowest panel might have no row below it."""
+    if panel.height == PANEL_HEIGHTS[-1]:
+        line = Region(panel.x, panel.y, panel.width, 1).shrink(left=len(title.longest) + PADDING)
+        tone = Tone.INK
+    else:
+        line = Region(panel.x, panel.bottom, panel.width, 1)
+        tone = Tone.DIM
+    if text := choose_label([f"{key} shows all fields ", f"{key}: all fields "], line.width):
+        canvas.put_right(line.right, line.y, text, tone)
+        canvas.hotspots.append(Hotspot(line, command="inspect"))
 
 
 def draw_phases(canvas: Canvas, scene: ClusterScene, nodeid: int, room: Region) -> None:
