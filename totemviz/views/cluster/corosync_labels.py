@@ -259,7 +259,8 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     elif not (is_split and votes):
         yield create_label("ring", Tone.TOKEN, "logical ring", "ring", term="ring")
     if state.qdevice is not None and Layer.QUORUM not in layers:  # That layer draws the QDevice itself.
-        yield create_label("qdevice", Tone.DIM, "the QDevice is outside the ring", "QDevice outside", term="QDevice")
+        wordings = "the QDevice is outside the ring", "QDevice outside", "with QDevice"
+        yield create_label("qdevice", Tone.DIM, *wordings, term="QDevice")
 
 
 def count_unreported_messages(state: ClusterState, nodeids: Collection[int]) -> int:
