@@ -130,7 +130,8 @@ def test_cpu_time_of_a_step_with_and_without_the_inspector(
     times_s: dict[str, list[float]] = {"open": [], "closed": []}
 
     def measure_both() -> None:
-        for name, keys in ("open", "m"), ("closed", "im"):
+        for name, keys in ("open", "im"), ("closed", "m"):
+            Path(environment["TOTEMVIZ_CONFIG"]).unlink(missing_ok=True)  # It would remember the inspector.
             terminal = TimedPtyProcess(["run", "--nodes", str(nodes)], SIZE, environment)
             wait_until_booted(terminal)
             for key in keys:

@@ -72,9 +72,9 @@ async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
         start_ns = session.cursor_time_ns
         timers = set(user.simulator._timers)
         await user.press("+", "space")
-        await user.wait_until(lambda: session.cursor_time_ns > start_ns and "▶ 2×" in user.lines[0])
+        await user.wait_until(lambda: session.cursor_time_ns > start_ns and "▶" in user.lines[0])
         await user.press("space")
-        assert "‖" in user.lines[0]
+        assert "‖ pace 2×" in user.lines[0]
         assert not [timer for timer in set(user.simulator._timers) - timers if timer._task is not None]
 
 
@@ -91,6 +91,7 @@ async def test_playback_moves_an_idle_ring_in_proportion_to_real_time(speed: flo
             real_s[0] += 0.125
             playback.play_frame()
             assert playback.is_moving
+        assert playback.clock_speed == pytest.approx(speed)
         playback.pause()
         assert session.cursor_time_ns - start_ns == (-1 if backward else 1) * round(speed * 500 * MS)
 

@@ -418,7 +418,7 @@ def check_form_on_a_phone(user: BrowserUser) -> None:
 
 def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
     page = user.page
-    user.tap_terminal_text("measured")
+    user.tap_terminal_text("▾")
     page.get_by_label("Nodes (up to").fill("0")
     page.tap("#dialog >> text=start")
     page.wait_for_selector("#dialog >> text=from 1 to 16")
