@@ -5,6 +5,8 @@ from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
+from msgspec.structs import replace
+
 from tests.examples.talk_script import Lecturer
 from tests.tui.harness import User
 from tests.tui.sessions import started
@@ -67,7 +69,7 @@ async def step(user: User) -> None:
     user.send_keys("right")
     await user.wait_for_input()
     if user.workspace.playback.is_moving:
-        user.workspace.playback.step_forward(is_key_held=True)
+        user.workspace.playback.step_forward()
     await user.wait_until(lambda: not user.workspace.playback.is_moving)
     await user.settle()
 
@@ -79,6 +81,8 @@ def capture_view(user: User) -> Frame:
     columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
     view = user.simulator.views.visible_content
     with user.app._context(), patch.object(view.render_context.session, "shows_slides", new=True):
+        if look.view == "cluster":  # Slides have no keys.
+            view.render_context = replace(view.render_context, inspect_key="")
         canvas = view.draw(view.render_context, columns, rows)
     return Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)])
 
