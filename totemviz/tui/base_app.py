@@ -11,6 +11,7 @@ from textual import events
 from textual.app import App, SuspendNotSupported
 from textual.driver import Driver
 from textual.filter import LineFilter
+from textual.geometry import Size
 from textual.signal import Signal
 from textual.widgets import OptionList
 
@@ -110,9 +111,7 @@ class BaseApp(App[None]):
 
     def list_size_classes(self) -> list[str]:
         """Return the breakpoint classes, which Textual would add only after it has drawn one frame without them."""
-        width_classes = [name for min_width, name in self.HORIZONTAL_BREAKPOINTS if min_width <= self.size.width]
-        height_classes = [name for min_height, name in self.VERTICAL_BREAKPOINTS if min_height <= self.size.height]
-        return [width_classes[-1], height_classes[-1]]
+        return list_size_classes(self.size)
 
     def get_theme_variable_defaults(self) -> dict[str, str]:
         """Return default values for the CSS variables that Textual's built-in themes don't define."""
@@ -229,3 +228,10 @@ class BaseApp(App[None]):
                 signal.signal(signal.SIGCONT, old_sigcont)
         if not resume_signals:
             self.notify("totemviz can't be suspended, because there is no shell that could resume it.")
+
+
+def list_size_classes(size: Size) -> list[str]:
+    """Return the CSS classes for the width and the height of a screen, such as `-wide` and `-short`."""
+    width_classes = [name for min_width, name in BaseApp.HORIZONTAL_BREAKPOINTS if min_width <= size.width]
+    height_classes = [name for min_height, name in BaseApp.VERTICAL_BREAKPOINTS if min_height <= size.height]
+    return [width_classes[-1], height_classes[-1]]

@@ -20,6 +20,7 @@ from totemviz.activities.stall.text import choose_note, describe_cluster, format
 from totemviz.events.events import FileSystem
 from totemviz.tui.lesson.controller import LessonController
 from totemviz.tui.lesson.host_screen import LessonHostScreen
+from totemviz.tui.lesson.panel_layout import SHORT_STALL_HEIGHT
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem
@@ -38,8 +39,6 @@ type Destination = StallCluster | Literal["dial"] | None
 """Where the user wants to go: to one cluster's run in the simulator, to the dial, or back."""
 
 _LESSONS_KEY = "l"
-_MAX_SHORT_HEIGHT = 24
-"""If the screen has this many rows or fewer, the heading of a lesson step moves to the status line."""
 
 
 class StallView(CanvasWidget):
@@ -312,7 +311,7 @@ class LessonStallScreen(StallScreen):
         self._started_run: StallRun | None = None
 
     def on_resize(self) -> None:
-        self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
+        self.lesson_panel.has_heading = self.size.height > SHORT_STALL_HEIGHT
 
     def redraw(self) -> None:
         """Show the task's run. A new task starts the clock, unless animations are off."""
@@ -338,7 +337,7 @@ class LessonStallScreen(StallScreen):
         if self.workspace.notice:
             return [[(self.workspace.notice, Tone.HEAD)]], ""
         heading = [(self.lesson_run.lesson.title, Tone.DIM)]
-        if self.lesson_text and self.lesson_panel.has_class("-untitled"):
+        if self.lesson_text and not self.lesson_panel.has_heading:
             heading = [(self.lesson_text.title, Tone.DATA), (f"   {self.lesson_text.position}", Tone.DIM)]
         can_resume = self.run.is_paused and not self.run.is_stopped and self.is_in_control
         if not can_resume:
