@@ -130,7 +130,8 @@ def _check_lesson(selected: Lesson) -> int:
     attempt_count = len(selected.variants) if selected.variants else 1  # Each attempt plays the next variant.
     for index in range(attempt_count):
         prefix = f"variant {index + 1}: " if selected.variants else ""
-        for problem in chain(find_overflows(selected), validate_lesson(selected.for_attempt(index))):
+        attempt = selected.for_attempt(index)
+        for problem in chain(find_overflows(attempt), validate_lesson(attempt)):
             print_line(f"{selected.path}: {prefix}{problem}")
             exit_code = EXIT_CHECK_FAILED
     if exit_code == 0:

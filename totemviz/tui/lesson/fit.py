@@ -1,125 +1,89 @@
-"""Checks that all lesson text fits in the lesson panel of an 80×24 terminal.
+"""Checks that a lesson's text fits in the lesson panel after any answer, at each supported size."""
 
-In this module, a screen is what the panel shows at one time. A step has several screens. Its text appears with a
-prediction (`step.predict`), with the tasks, with feedback on a likely mistake (`step.near`), or with a question about
-what happened (`step.saw`). The last screen is the explanation.
-"""
-
-import re
 from collections.abc import Iterator
+from contextlib import suppress
 
-from totemviz.activities.lessons.placeholders import RUN_PLACEHOLDERS
-from totemviz.activities.lessons.quiz import Question, QuizAnswer
-from totemviz.activities.lessons.schema import Lesson, LessonStep
-from totemviz.activities.lessons.step_explanation import format_correct_answer, format_step_explanation, format_verdict
-from totemviz.tui.commands.table import Keymap
-from totemviz.tui.lesson.panel import wrap_paragraph
-from totemviz.tui.lesson.placeholders import fill_ui_placeholders
-from totemviz.tui.lesson.text import (
-    TEST_PREDICTION,
-    Paragraph,
-    iter_conclusion,
-    iter_final_prompt,
-    iter_question,
-    split_paragraph,
+from textual.geometry import Size
+
+from totemviz.activities.lessons.phases import Phase
+from totemviz.activities.lessons.runner import LessonRun
+from totemviz.activities.lessons.schema import Lesson
+from totemviz.activities.lessons.task_solver import (
+    choose_answers,
+    complete_phase,
+    perform_actions_job,
+    wait_for_task_job,
 )
-from totemviz.units import SECOND
+from totemviz.jobs import run_job
+from totemviz.tui.commands.table import Keymap
+from totemviz.tui.lesson.markup import render_inline_markup
+from totemviz.tui.lesson.panel_layout import SHORT_STALL_HEIGHT, lay_out_panel
+from totemviz.tui.lesson.text import LessonText, build_lesson_text
 
-# The space under the panel's heading, as `app.tcss` defines it.
-TEXT_COLUMNS = 76
-TEXT_ROWS = 7
-LIVE_TEXT_ROWS = 6  # For a step that shows a dial or a stalling disk instead of the simulator.
+CHECKED_SIZES = (Size(80, 24), Size(100, 24), Size(100, 30), Size(80, 32), Size(100, 32), Size(120, 40))
+"""The usual terminal sizes, and the smallest size of each layout from 80×24 up."""
 
-_RUN_VALUE = re.compile(rf"\{{({'|'.join(RUN_PLACEHOLDERS)}):[^}}]*\}}")
-_TYPICAL_VALUE = "3125 ms"
-_TYPICAL_DURATION_NS = 10 * SECOND
-_TIME_INPUT = Paragraph("5 s")  # A stand-in for the row of the input field.
-_QUOTED_WORDS = 6
+_QUOTED_WORDS = 16
 
 
 def find_overflows(lesson: Lesson) -> Iterator[str]:
-    """Yield a message for each text that would require scrolling, considering every possible answer.
+    """Yield a message for each text that doesn't fit, with the first of `CHECKED_SIZES` at which it doesn't.
 
-    This check doesn't run the simulation. It skips hints, and it skips lessons with variants because they use a taller
-    panel.
+    A text doesn't fit if it takes rows from the picture. A lesson with variants shows logs, which can spare rows, so
+    its text only has to fit without scrolling. Hints aren't checked.
     """
-    if lesson.variants:
-        return
-    screens = [
-        (f"step {number} “{step.title}”: {name}", paragraphs, step)
-        for number, step in enumerate(lesson.steps, start=1)
-        for name, paragraphs in _iter_screens(step)
-    ]
-    conclusion = [*iter_conclusion(lesson), *iter_final_prompt(lesson, None)]
-    screens.append(("The conclusion (answer and home)", conclusion, lesson.steps[-1]))
+    for text in dict.fromkeys(iter_lesson_texts(lesson)):
+        for size in CHECKED_SIZES:
+            # The simulator can also omit the heading, but that makes its panel shorter by the same row.
+            has_heading = text.picture != "stall" or size.height > SHORT_STALL_HEIGHT
+            layout = lay_out_panel(text, size, has_heading=has_heading)
+            if layout.can_scroll if lesson.variant else layout.extra_rows:
+                words = render_inline_markup(text.body[0].text).plain.split()
+                yield (
+                    f"{text.position} “{text.title}”: The page that begins with “{' '.join(words[:_QUOTED_WORDS])}…” "
+                    f"doesn't fit at {size.width}×{size.height}. Shorten its text, its tasks, or its question."
+                )
+                break
+
+
+def iter_lesson_texts(lesson: Lesson) -> Iterator[LessonText]:
+    """Play a lesson, and yield the panel's content in each phase, after each answer and after each likely mistake.
+
+    The same content can appear several times. If a solution doesn't work, the iteration ends at that step.
+    """
     keymap = Keymap()
-    for name, paragraphs, step in screens:
-        rows = sum(_count_rows(paragraph, keymap) for paragraph in paragraphs)
-        limit = LIVE_TEXT_ROWS if step.live else TEXT_ROWS
-        if rows > limit:
-            yield f"{name} needs {rows} rows at 80×24, but only {limit} fit. Shorten it."
+    run = LessonRun.open(lesson)
+    before = None
+    while run.progress_key != before:
+        before = run.progress_key
+        yield from (build_lesson_text(state, keymap) for state in _iter_alternatives(run))
+        if not run.finished:
+            with suppress(ValueError):  # `validate_lesson` reports a solution that can't be performed.
+                complete_phase(run, correct=False)
 
 
-def _count_rows(paragraph: Paragraph, keymap: Keymap) -> int:
-    text = fill_ui_placeholders(_RUN_VALUE.sub(_TYPICAL_VALUE, paragraph.text), keymap)
-    return sum(len(wrap_paragraph(part, TEXT_COLUMNS)) for part in split_paragraph(paragraph._replace(text=text)))
-
-
-def _indent(text: str) -> Paragraph:
-    return Paragraph(text, mark=" ")
-
-
-def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
-    """Yield a description and paragraphs for each possible state of the panel during a step."""
-    text = Paragraph(step.text)
-    tasks = [_indent(instruction) for instruction in step.instructions]
-    verdicts = [""]  # The feedback that can precede the explanation. Without a question, there is none.
+def _iter_alternatives(run: LessonRun) -> Iterator[LessonRun]:
+    """Yield the run, or a copy of it, in each state that the learner can reach within the current phase."""
+    yield run
+    step = run.step
+    if step is None or run.needs_new_session or run.phase is Phase.PREDICT:
+        return
+    if run.phase is Phase.TASK:
+        for mistake in step.near:
+            copy = run.snapshot()()
+            with suppress(ValueError):
+                run_job(perform_actions_job(copy, mistake.example))
+                run_job(wait_for_task_job(copy, run.index, should_stop=lambda: bool(copy.guide.near_miss_text)))  # noqa: B023
+            yield copy
+        return
     if step.predict is not None:
-        yield "The text with its prediction", [text, *_list_question(step.predict)]
-        tasks.append(TEST_PREDICTION)
-        verdicts = _list_verdicts(step.predict)
-    yield "The text with its tasks", [text, *tasks]
-    for number, mistake in enumerate(step.near, start=1):
-        yield f"Near miss {number} with the tasks", [_indent(mistake.say), *tasks]
-    if step.saw is not None:
-        question = _list_question(step.saw)
-        yield "The text with its question", [text, *question]
-        replies = [*verdicts, step.saw.because, *(choice.because for choice in step.saw.choices)]
-        for reply in filter(None, replies):
-            yield f"The reply {_quote_start(reply)} with the question", [_indent(reply), *question]
-        verdicts = [format_correct_answer(step.saw, answer) for answer in _list_correct_answers(step.saw)]
-    for verdict in verdicts:
-        explanation = format_step_explanation(step, verdict)
-        yield f"The explanation {_quote_start(explanation)}", [_indent(explanation)]
-
-
-def _quote_start(text: str) -> str:
-    return f"“{' '.join(text.split()[:_QUOTED_WORDS])}…”"
-
-
-def _list_question(question: Question) -> list[Paragraph]:
-    paragraphs = list(iter_question(question, ()))
-    if question.span:
-        paragraphs.append(_TIME_INPUT)
-    return paragraphs
-
-
-def _is_multiple_choice(question: Question) -> bool:
-    return not question.check_names
-
-
-def _list_correct_answers(question: Question) -> list[QuizAnswer]:
-    """Return each correct choice, or a typical answer if the question asks for a duration or an order."""
-    if not _is_multiple_choice(question):
-        order = tuple(range(len(question.choices)))
-        return [order] if question.choices else [_TYPICAL_DURATION_NS]
-    return [number for number, choice in enumerate(question.choices) if choice.right]
-
-
-def _list_verdicts(question: Question) -> list[str]:
-    """Return the feedback on each choice, or on a wrong answer if the question asks for a duration or an order."""
-    correct = _list_correct_answers(question)[0]
-    if not _is_multiple_choice(question):
-        return [format_verdict(question, correct, correct, is_right=False)]
-    choices = enumerate(question.choices)
-    return [format_verdict(question, number, correct, is_right=choice.right) for number, choice in choices]
+        right = step.predict.get_correct_answer(run.named_events)
+        for answer in range(len(step.predict.choices)) if step.predict.is_multiple_choice else [right]:
+            if answer is not None:
+                run.predictions[run.index] = answer
+                yield run
+    if run.question is not None:
+        wrong = [index for index, choice in enumerate(run.question.choices) if not choice.right]
+        for number in wrong if run.question.is_multiple_choice else choose_answers(run, correct=False):
+            run.answer(number)
+            yield run

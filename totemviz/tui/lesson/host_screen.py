@@ -89,12 +89,17 @@ class LessonHostScreen[Result](Screen[Result]):
         if self.lesson_controller and self.lesson_run:
             self._update_lesson(self.lesson_controller, self.lesson_run)
             hints = self._list_lesson_hints(self.lesson_run)
+        if self.lesson_panel.can_scroll:
+            hints.append(KeyHint("page.down"))
         if self.is_in_control:
             hints += self.list_own_hints()
         has_origin = self.lesson_controller is None or self.lesson_controller.workspace.return_to_origin is not None
         back_caption = "back" if has_origin else "menu"
         self.footer.hints = (*hints, KeyHint("back", back_caption, priority=LOW_PRIORITY))
         self.view.request_redraw()
+
+    def on_lesson_overflow_changed(self) -> None:
+        self.redraw()
 
     def _update_lesson(self, controller: LessonController, run: LessonRun) -> None:
         completed_steps = run.update()
@@ -146,6 +151,9 @@ class LessonHostScreen[Result](Screen[Result]):
         assert self.lesson_controller is not None
         self.lesson_controller.show_hint()
 
+    def action_lesson_scroll(self, pages: int) -> None:
+        self.lesson_panel.scroll_text(pages)
+
     async def action_lesson_level(self) -> None:
         assert self.lesson_controller is not None
         await self.lesson_controller.workspace.screen.run_action("open_level")
@@ -156,4 +164,6 @@ class LessonHostScreen[Result](Screen[Result]):
         Binding("enter", "lesson_continue", "Continue the lesson", id="lesson.next"),
         Binding("h", "lesson_hint", "Show a hint", id="lesson.hint"),
         Binding("p", "lesson_level", id="lesson.level"),
+        Binding("pagedown", "lesson_scroll(1)", id="page.down"),
+        Binding("pageup", "lesson_scroll(-1)", id="page.up"),
     ]

@@ -5,12 +5,10 @@ from typing import NamedTuple
 
 from textual import events, on
 from textual.app import ComposeResult
-from textual.color import Color
 from textual.containers import Container, VerticalGroup, VerticalScroll
 from textual.content import Content
 from textual.geometry import Size
 from textual.reactive import reactive, var
-from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Input
 
@@ -18,32 +16,12 @@ from totemviz.activities.lessons.answer_input import parse_typed_duration
 from totemviz.activities.lessons.quiz import CHOICE_KEYS
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.model.narration.glossary import GLOSSARY
-from totemviz.tui.lesson.markup import CODE_STYLE, list_colored_spans, render_inline_markup
+from totemviz.tui.lesson.markup import CODE_STYLE
+from totemviz.tui.lesson.panel_layout import DEFAULT_PALETTE, PanelLayout, lay_out_panel, wrap_paragraph
 from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.widgets.messages import CommandRequested, LessonOverflowChanged, QuestionAnswered
-from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.palette import Palette
 from totemviz.views.drawing.text import truncate
-from totemviz.views.drawing.theme import DARK
-
-_DEFAULT_PALETTE = create_palette(DARK)
-_MIN_TEXT_HEIGHT = 2
-_MIN_TEXT_WIDTH = 4
-_MARK_STYLES = {"right": "$success", "done": "$success", "wrong": "bold $error", "later": "$frame-title"}
-_TEXT_STYLES = {"done": "$frame-title", "later": "$frame-title", "question": "bold"}
-
-
-def wrap_paragraph(paragraph: Paragraph, width: int, palette: Palette = _DEFAULT_PALETTE) -> list[Content]:
-    """Wrap a paragraph into styled lines of at most `width` cells, including the paragraph's mark."""
-    mark_text = f"{paragraph.mark} " if paragraph.mark else ""
-    mark = Content.styled(mark_text, _MARK_STYLES.get(paragraph.kind, CODE_STYLE))
-    text = render_inline_markup(paragraph.text).stylize_before(_TEXT_STYLES.get(paragraph.kind, ""))
-    for start, end, tone in list_colored_spans(text):
-        text = text.stylize(Style(foreground=Color.from_rich_color(palette.color(tone))), start, end)
-    lines = []
-    for line in text.wrap(max(_MIN_TEXT_WIDTH, width - mark.cell_length)):
-        lines.append(mark + line.rstrip())
-        mark = Content(" " * mark.cell_length)
-    return lines
 
 
 class _WrappedLine(NamedTuple):
@@ -63,7 +41,7 @@ class ParagraphList(Widget):
     DEFAULT_CSS = "ParagraphList { height: auto; }"
 
     paragraphs: reactive[tuple[Paragraph, ...]] = reactive((), layout=True)
-    palette: reactive[Palette] = reactive(_DEFAULT_PALETTE)
+    palette: reactive[Palette] = reactive(DEFAULT_PALETTE)
 
     def _wrap(self, width: int, height: int) -> list[_WrappedLine]:
         """Return the lines of all paragraphs. Blank lines are omitted unless everything fits in `height` rows."""
@@ -135,47 +113,60 @@ class LessonPanel(Container):
 
     Assign a `LessonText` to `text` to update it. The panel posts `QuestionAnswered` when the user answers with it.
 
-    The style sheet sets the height so that the picture doesn't move. Long text scrolls, and the panel grows only if the
-    tasks or the choices would otherwise be cut off.
+    `lay_out_panel` decides where the text and the prompt go.
     """
 
-    palette: var[Palette] = var(_DEFAULT_PALETTE, init=False)
+    palette: var[Palette] = var(DEFAULT_PALETTE, init=False)
     text: var[LessonText | None] = var(None, init=False)
+    has_heading = var(True, init=False)
 
     def __init__(self) -> None:
         super().__init__()
+        self._arrangement: PanelLayout | None = None
+        self._screen_size = Size()
         self._heading = LessonHeading()
         self._body = ParagraphList()
         self._prompt = ParagraphList()
         self._scroller = VerticalScroll(self._body, id="lesson-body", can_focus=False)
+        self._text_box = VerticalGroup(self._heading, self._scroller, id="lesson-text")
         self.time_input = TimeInput(placeholder="For example, 5 s or 20 ms", id="time", compact=True)
         self._prompt_box = VerticalGroup(self._prompt, self.time_input, id="lesson-prompt")
 
     def compose(self) -> ComposeResult:
-        yield VerticalGroup(self._heading, self._scroller, id="lesson-text")
+        yield self._text_box
         yield self._prompt_box
 
     def on_mount(self) -> None:
-        self.watch(self._scroller, "show_vertical_scrollbar", self._handle_overflow, init=False)
-        self.watch(self._prompt_box, "virtual_size", self._make_room_for_prompt, init=False)
+        # The panel gets no `Resize` event if only the screen's height changes.
+        self.screen.screen_layout_refresh_signal.subscribe(self, self._follow_screen_size)
         self.watch_text()
 
-    def _make_room_for_prompt(self) -> None:
-        self.styles.min_height = self._prompt_box.virtual_size.height + _MIN_TEXT_HEIGHT
+    def _follow_screen_size(self, _screen: object) -> None:
+        if self.app.size != self._screen_size:
+            self._apply_layout()
 
-    def on_resize(self) -> None:
-        self._prompt_box.display = True
+    def watch_has_heading(self) -> None:
+        self._apply_layout()
 
     def watch_palette(self, palette: Palette) -> None:
         self._body.palette = self._prompt.palette = palette
 
-    def _handle_overflow(self) -> None:
-        """If the text doesn't fit, hide the optional prompt. Notify the screen of any change."""
-        is_prompt_optional = self.text is not None and self.text.is_prompt_optional
-        if self.can_scroll and self._prompt_box.display and is_prompt_optional:
-            self._prompt_box.display = False
-            self._scroller.show_vertical_scrollbar = False
-        self.post_message(LessonOverflowChanged())
+    def _apply_layout(self) -> None:
+        """Size the panel and its parts for the current text, and notify the screen if `can_scroll` changes."""
+        if self.text is None or not self.time_input.is_attached:
+            return
+        could_scroll = self.can_scroll
+        self._screen_size = self.app.size
+        layout = self._arrangement = lay_out_panel(self.text, self._screen_size, has_heading=self.has_heading)
+        self.set_class(layout.is_side_by_side, "-side-by-side")
+        self.styles.height = layout.height
+        self._heading.styles.height = layout.heading_rows
+        self._prompt_box.display = layout.prompt is not None
+        for widget, box in (self._text_box, layout.body), (self._prompt_box, layout.prompt):
+            if box is not None:
+                widget.styles.width, widget.styles.padding, widget.styles.margin = box
+        if self.can_scroll != could_scroll:
+            self.post_message(LessonOverflowChanged())
 
     def watch_text(self) -> None:
         text = self._heading.text = self.text
@@ -184,10 +175,7 @@ class LessonPanel(Container):
         if text.body != self._body.paragraphs:
             self._show_body(text.body)
         self._prompt.paragraphs = text.prompt
-        if not text.is_prompt_optional:
-            self._prompt_box.display = True
-        only_offers_keys = all(paragraph.command_id for paragraph in text.prompt)
-        self.set_class(only_offers_keys, "-explaining")
+        self._apply_layout()
         self.time_input.display = text.asks_for_time
         self.time_input.clear()
         self.screen.set_focus(self.time_input if text.asks_for_time else None)
@@ -195,9 +183,6 @@ class LessonPanel(Container):
     def _show_body(self, body: tuple[Paragraph, ...]) -> None:
         """Show new text, scrolled to the top. If the text contains hints, scroll to the latest hint at the bottom."""
         self._body.paragraphs = body
-        self._prompt_box.display = True
-        # The previous text's scrollbar would narrow this text, which could then need a scrollbar for that reason.
-        self._scroller.show_vertical_scrollbar = False
         has_hint = any(paragraph.kind == "hint" for paragraph in body)
         self._scroller.anchor(has_hint)
         if not has_hint:
@@ -206,7 +191,7 @@ class LessonPanel(Container):
     @property
     def can_scroll(self) -> bool:
         """Whether the text is too long for the panel."""
-        return self.display and self._scroller.show_vertical_scrollbar
+        return self.text is not None and self._arrangement is not None and self._arrangement.can_scroll
 
     def scroll_text(self, pages: int) -> None:
         """Scroll the explanation down by `pages` screenfuls, or up if `pages` is negative."""

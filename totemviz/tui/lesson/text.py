@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple
 
 from totemviz.activities.lessons.challenges import is_challenge
 from totemviz.activities.lessons.dead_ends import DEVIATION_NOTE, SHORT_UNDO_OFFER, UNDO_OFFER
+from totemviz.activities.lessons.live_tasks import StallTask
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.quiz import CHOICE_KEYS, Question
 from totemviz.activities.lessons.runner import LessonRun
@@ -22,6 +23,8 @@ from totemviz.tui.lesson.placeholders import fill_ui_placeholders
 from totemviz.views.drawing.host_model_labels import list_model_labels
 
 GLYPH_WRONG = "✗"
+
+type PictureKind = Literal["simulator", "stall", "race", "challenge"]
 
 
 class Paragraph(NamedTuple):
@@ -47,7 +50,7 @@ def _offer_enter(purpose: str) -> Paragraph:
     return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
 
 
-TEST_PREDICTION = Paragraph("Now test your prediction.", " ")
+_TEST_PREDICTION = Paragraph("Now test your prediction.", " ")
 
 
 class LessonText(NamedTuple):
@@ -60,6 +63,8 @@ class LessonText(NamedTuple):
         prompt: The tasks, or the question and its choices.
         asks_for_time: Whether the user has to type a duration.
         is_prompt_optional: Whether the prompt only repeats the footer, so that a long body can replace it.
+        picture: What is above the panel: the `simulator`, the `stall` screen, the disk `race`, or the logs of a
+            `challenge` that has a question with many choices.
     """
 
     title: str
@@ -68,6 +73,7 @@ class LessonText(NamedTuple):
     prompt: tuple[Paragraph, ...]
     asks_for_time: bool = False
     is_prompt_optional: bool = False
+    picture: PictureKind = "simulator"
 
 
 class TextInputs(NamedTuple):
@@ -112,7 +118,7 @@ def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None
         parts: list[Paragraph] = []
         for paragraph in paragraphs:
             text = fill_ui_placeholders(run.render_text(paragraph.text), keymap)
-            parts += split_paragraph(paragraph._replace(text=text, has_gap=has_gap))
+            parts += _split_paragraph(paragraph._replace(text=text, has_gap=has_gap))
         return tuple(parts)
 
     return LessonText(
@@ -122,7 +128,16 @@ def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None
         prompt=fill(_iter_prompt(run, next_lesson), has_gap=False),
         asks_for_time=run.question is not None and bool(run.question.span),
         is_prompt_optional=run.step is not None and run.phase is Phase.EXPLAIN,
+        picture=_classify_picture(run),
     )
+
+
+def _classify_picture(run: LessonRun) -> PictureKind:
+    if run.live is not None:
+        return "stall" if isinstance(run.live, StallTask) else "race"
+    question = run.step.saw if run.step else None
+    has_many_choices = run.lesson.variant is not None and question is not None and question.is_asked
+    return "challenge" if has_many_choices else "simulator"
 
 
 def _describe_position(run: LessonRun) -> str:
@@ -132,7 +147,7 @@ def _describe_position(run: LessonRun) -> str:
     return position if run.pages.shown is None else f"rereading {position}"
 
 
-def split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
+def _split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
     """Split a text at empty lines and list items. Only the first part keeps the mark."""
     mark = paragraph.mark
     for block in re.split(r"\n\s*\n", paragraph.text.strip()):
@@ -146,7 +161,7 @@ def split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
 def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     step = run.step
     if step is None:
-        yield from iter_conclusion(run.lesson)
+        yield from _iter_conclusion(run.lesson)
     elif run.required_recording:
         yield Paragraph("The next step uses a recording of a real cluster.")
     elif run.required_host_model is not None:
@@ -189,7 +204,7 @@ def _mark_feedback(text: str, *, is_wrong: bool) -> Paragraph:
     return Paragraph(text, GLYPH_WRONG, "wrong") if is_wrong else Paragraph(text, GLYPH_FINISHED, "right")
 
 
-def iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
+def _iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
     """Yield the answer to the lesson's question and a suggestion to try on a real cluster."""
     if is_challenge(lesson):
         yield Paragraph(f"You solved {lesson.title.lower()}.", GLYPH_FINISHED, "right")
@@ -199,7 +214,7 @@ def iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
             yield Paragraph(f"**On your cluster:** {lesson.home}")
 
 
-def iter_final_prompt(lesson: Lesson, next_lesson: Lesson | None) -> Iterator[Paragraph]:
+def _iter_final_prompt(lesson: Lesson, next_lesson: Lesson | None) -> Iterator[Paragraph]:
     """Yield what the user can do after a lesson. `next_lesson` is None at the end of the course."""
     yield _offer_enter(_describe_what_follows(lesson, next_lesson))
     if lesson.levels:
@@ -228,11 +243,11 @@ def _describe_what_follows(lesson: Lesson, next_lesson: Lesson | None) -> str:
 
 def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragraph]:
     if run.step is None:
-        yield from iter_final_prompt(run.lesson, next_lesson)
+        yield from _iter_final_prompt(run.lesson, next_lesson)
     elif run.needs_new_session or run.phase is Phase.EXPLAIN:
         yield _offer_enter("to continue")
     elif run.question is not None:
-        yield from iter_question(run.question, run.partial_order)
+        yield from _iter_question(run.question, run.partial_order)
     else:
         yield from _iter_tasks(run)
 
@@ -242,7 +257,7 @@ def _iter_tasks(run: LessonRun) -> Iterator[Paragraph]:
     open_index = next(index for index, item in enumerate(checklist) if not item.is_done)
     has_predicted = run.index in run.predictions
     if has_predicted and open_index == 0:  # After the first task, the learner might have seen the result.
-        yield TEST_PREDICTION
+        yield _TEST_PREDICTION
     for index, (text, is_done) in enumerate(checklist):
         if is_done:
             yield Paragraph(text, GLYPH_FINISHED, "done")
@@ -252,7 +267,7 @@ def _iter_tasks(run: LessonRun) -> Iterator[Paragraph]:
             yield Paragraph(text, GLYPH_NOT_STARTED, "later")
 
 
-def iter_question(question: Question, ordered_choices: tuple[int, ...]) -> Iterator[Paragraph]:
+def _iter_question(question: Question, ordered_choices: tuple[int, ...]) -> Iterator[Paragraph]:
     """Yield a question and its choices. `ordered_choices` has the indexes that the user has put in order so far."""
     text = question.question
     if question.is_ordering:
