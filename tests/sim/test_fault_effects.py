@@ -61,6 +61,7 @@ ALWAYS_ACCEPTED = (
     "partition_one_way source=1 target=2",
     *(f"pause node=1 process={name} duration=15s" for name in ("corosync", "pmxcfs", "pve-ha-lrm", "host")),
     "power_loss node=1",
+    "read node=1 path=nodes/pve1/qemu-server/110.conf",
     "reload_conf node=1",
     "rename node=1 path=nodes/pve1/qemu-server/110.conf to=nodes/pve2/qemu-server/110.conf",
     "reorder_packet kind=mcast",
@@ -133,7 +134,15 @@ ALWAYS_REFUSED = (
 )
 FAULTS = (*ALWAYS_ACCEPTED, *NEED_HA, *NEED_NO_HA, *NEED_QDEVICE, *ALWAYS_REFUSED)
 
-BEHAVIOR = (ev.DatagramSent, ev.DatagramReceived, ev.ProcessStarted, ev.GuestStopped, ev.ToolAnswered, DiskIo)
+BEHAVIOR = (
+    ev.DatagramSent,
+    ev.DatagramReceived,
+    ev.ProcessStarted,
+    ev.GuestStopped,
+    ev.ToolAnswered,
+    ev.FileRead,
+    DiskIo,
+)
 """What the cluster does, as opposed to the events that only repeat a fault, such as `LinkChanged`."""
 
 CLUSTERS = pytest.mark.parametrize(("ha", "qdevice"), [(True, True), (True, False), (False, True), (False, False)])

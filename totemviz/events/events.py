@@ -581,6 +581,13 @@ class SystemCallMade(Observation, frozen=True, gc=False, tag="system_call_made")
         return self.write > 0
 
 
+class FileRead(Observation, frozen=True, gc=False, tag="file_read"):
+    """A client read the file `path` in /etc/pve from its node's memdb. `content` is the start of the file."""
+
+    path: str
+    content: bytes
+
+
 class WriteFinished(Observation, frozen=True, gc=False, tag="write_finished"):
     """A write ended after `took_ns`.
 

@@ -75,6 +75,11 @@ def _is_wal(file_name: str) -> bool:
     return file_name.endswith("-wal")
 
 
+def on_file_read(state: ClusterData, event: ev.Event, body: ev.FileRead) -> None:
+    """Record what the node's client has read."""
+    state.get_or_add_node(event).last_read = event
+
+
 def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None:
     """Record how far SQLite has filled its write-ahead log."""
     node = state.get_or_add_node(event)

@@ -4,7 +4,7 @@ from enum import StrEnum
 
 import msgspec
 
-from totemviz.events.events import UNKNOWN, NodeInfo
+from totemviz.events.events import UNKNOWN, Event, NodeInfo
 from totemviz.events.status import STOP_ORDER
 from totemviz.model.state.records.token import AruReadings, TokenVisit
 from totemviz.protocols.totem import effects as totem
@@ -142,6 +142,8 @@ class NodeSnapshot(msgspec.Struct):
     """The version that pmxcfs has written to config.db. It might not have been flushed to disk yet."""
     durable_version: int = UNKNOWN
     """The version that is safely on disk."""
+    last_read: Event | None = None
+    """The node's latest `FileRead` event."""
     disk: str = ""
     """The name of the disk profile."""
     ignores_fsync: bool = False
