@@ -237,3 +237,25 @@ def test_lesson_that_is_played_again_keeps_a_wrong_prediction(tmp_path):
     assert not run.lesson.steps[0].predict.grade(1, run.named_events)
     progress.save(run)
     assert ProgressStore(tmp_path).records["watchdog"].predictions == {0: 1}
+
+
+@pytest.mark.parametrize("is_replayed", [False, True])
+@pytest.mark.parametrize(("old_index", "start"), [(0, "pause"), (1, "send"), (2, "number")])
+def test_prediction_from_version_3_keeps_its_choice_after_the_reordering(tmp_path, old_index, start, is_replayed):
+    """In version 3.0, the last question of the lesson had these choices, and the third one was correct."""
+    lesson = find_lesson("the-problem")
+    run = LessonRun.open(lesson)
+    while run.index < 3:
+        complete_phase(run)
+    progress = ProgressStore(tmp_path)
+    progress.save(run)
+    path = progress.get_path(lesson.name)
+    document = json.loads(path.read_text()) | {"format": 3, "predictions": {"2": 2, "3": old_index}}
+    del document["is_spread"]
+    path.write_text(json.dumps(document | ({"scenario": ""} if is_replayed else {})))
+    for _ in range(2):  # The second pass reads the upgraded file.
+        run = progress.resume(lesson)
+        assert (run.index, run.phase, progress.resume_notice) == (3, Phase.EXPLAIN, "")
+        assert run.step.predict.choices[run.predictions[3]].text.startswith(f"The nodes must {start}")
+        assert run.prediction_result == (old_index == 2)
+        progress.save(run)

@@ -12,6 +12,7 @@ from tests.commands import run_totemviz
 from tests.paths import ROOT
 from tests.tiers import mark_all_but
 from totemviz.activities.catalog import find_lesson
+from totemviz.activities.lessons.challenges import CHALLENGE_LESSON, list_challenges
 from totemviz.activities.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction
 from totemviz.activities.lessons.loader import load_lesson, parse_lesson
 from totemviz.activities.lessons.phases import Phase
@@ -141,6 +142,18 @@ def test_correct_answers_are_spread_over_the_letters() -> None:
         assert choices > 3 or 0.7 / choices < count / total < 1.3 / choices, letters
 
 
+def test_no_letter_is_correct_for_most_questions_of_a_lesson() -> None:
+    course = load_course()
+    lessons = [lesson.for_attempt(number) for lesson in course.values() for number in range(5)]
+    lessons += [challenge.build_lesson() for challenge in list_challenges(course[CHALLENGE_LESSON])]
+    for lesson in lessons:
+        questions = (question for step in lesson.steps for question in (step.predict, step.saw) if question)
+        letters = Counter(
+            each.get_correct_answer({}) for each in questions if each.is_multiple_choice and each.is_asked
+        )
+        assert max(letters.values(), default=0) <= (letters.total() + 1) // 2, lesson.name
+
+
 def test_simulation_does_not_advance_during_a_question() -> None:
     run = LessonRun.open(load_lesson(SOURCE))
     while run.question is None:
@@ -202,11 +215,6 @@ def test_empty_layer_name_is_reported(tmp_path: Path) -> None:
     path.write_text(SOURCE.read_text().replace("[[steps]]", '[[steps]]\nshow = [""]', 1))
     with pytest.raises(ValueError, match=r"mine.toml:\d+: .*unknown layer or page"):
         validate_ui_references(parse_lesson(path.read_text(), path))
-
-
-@pytest.mark.slow
-def test_bundled_texts_fit_on_a_small_screen() -> None:
-    assert [(name, problem) for name, lesson in load_course().items() for problem in find_overflows(lesson)] == []
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import msgspec
 
 from totemviz.events.event_upgrade import upgrade_event
 
-PROGRESS_FORMAT = 5
+PROGRESS_FORMAT = 6
 
 _FORMAT_1_KEYS = {
     "done": "completed_steps",

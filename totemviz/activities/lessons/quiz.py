@@ -5,7 +5,9 @@ are graded against the learner's own run, so their answers always match the simu
 are the requirements of a step's task, and use the events that met those checks.
 """
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from math import ceil
 from random import Random
 
 import msgspec
@@ -187,13 +189,40 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         """
         # Sort first, so that the result doesn't depend on the previous order.
         choices = sorted(self.choices, key=lambda choice: choice.text)
-        if not self.has_node_choices:
-            rng.shuffle(choices)
-            right = next((choice for choice in choices if choice.right), None)
-            if right is not None:
-                choices.remove(right)
-                choices.insert(correct_index % len(self.choices), right)
+        if self.has_node_choices:
+            return msgspec.structs.replace(self, choices=tuple(choices))
+        rng.shuffle(choices)
+        return msgspec.structs.replace(self, choices=tuple(choices)).with_correct_choice_at(correct_index)
+
+    def with_correct_choice_at(self, index: int) -> Question:
+        """Return a copy whose first correct choice, if any, has moved to `index`, modulo the number of choices."""
+        choices = list(self.choices)
+        if right := next((choice for choice in choices if choice.right), None):
+            choices.remove(right)
+            choices.insert(index % len(self.choices), right)
         return msgspec.structs.replace(self, choices=tuple(choices))
+
+
+def spread_correct_choices(questions: Sequence[Question | None]) -> Iterator[Question | None]:
+    """Yield the questions of a lesson, changed so that no letter is correct in more than half of them, rounded up.
+
+    Only questions with shuffled choices and one answer to pick count. Within the limit, the positions stay random.
+    """
+
+    def is_counted(question: Question) -> bool:
+        return question.is_multiple_choice and len(question.choices) > 1 and not question.has_node_choices
+
+    limit = ceil(sum(map(is_counted, filter(None, questions))) / 2)
+    counts: Counter[int] = Counter()
+    for question in questions:
+        if question is None or not is_counted(question):
+            yield question
+            continue
+        index = [choice.right for choice in question.choices].index(True)
+        if counts[index] == limit:
+            index = (index + 1) % len(question.choices)
+        counts[index] += 1
+        yield question.with_correct_choice_at(index)
 
 
 def validate_question(question: Question, is_observation: bool) -> None:

@@ -34,6 +34,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         step_titles: The titles of the steps, which identify them after an edit of the lesson.
         revision: The revision of the lesson that the saved run belongs to.
         fewest_moves: For a level of "Break the protocol," the length of the learner's shortest solution. Otherwise 0.
+        is_spread: The argument of `Lesson.with_shuffled_choices` that gives the order to which `predictions` refer.
     """
 
     completed_steps: int
@@ -49,6 +50,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     step_titles: tuple[str, ...] = ()
     revision: int = 1
     fewest_moves: int = 0
+    is_spread: bool = False
 
     @property
     def finished(self) -> bool:
@@ -79,6 +81,7 @@ def make_record(run: LessonRun, previous: ProgressRecord) -> ProgressRecord:
         times_finished=times_finished,
         step_titles=_list_step_titles(run.lesson),
         revision=run.lesson.revision,
+        is_spread=True,
     )
 
 
@@ -91,15 +94,30 @@ def resume_run_job(lesson: Lesson, record: ProgressRecord) -> Job[tuple[LessonRu
     Returns:
         The run, and whether it is at the record's step.
     """
-    if run := _restore_run(lesson, record):
-        return run, True
     new_indexes = match_steps(
         record.step_titles, _list_step_titles(lesson), is_revised=record.revision != lesson.revision
     )
+    record = _renumber_predictions(lesson, record, new_indexes)
+    if run := _restore_run(lesson, record):
+        return run, True
     nearest = max((index for index in new_indexes if index <= record.completed_steps), default=-1)
     run = yield from _play_until(lesson, new_indexes.get(nearest, 0))
     run.restore_predictions(dict(_iter_valid_predictions(lesson, record, new_indexes)))
     return run, run.index >= new_indexes.get(record.completed_steps, len(lesson.steps))
+
+
+def _renumber_predictions(lesson: Lesson, record: ProgressRecord, new_indexes: Mapping[int, int]) -> ProgressRecord:
+    """Return a record whose predictions are the same choices, numbered as in `lesson`."""
+    if record.is_spread:
+        return record
+    as_saved = lesson.with_shuffled_choices(record.times_finished - record.finished, is_spread=False)
+    predictions = dict(record.predictions)
+    for old_index, new_index in new_indexes.items():
+        saved, current = as_saved.steps[new_index].predict, lesson.steps[new_index].predict
+        answer = predictions.get(old_index)
+        if saved and current and saved.is_multiple_choice and isinstance(answer, int) and saved.is_valid_answer(answer):
+            predictions[old_index] = current.choices.index(saved.choices[answer])
+    return msgspec.structs.replace(record, predictions=predictions)
 
 
 def match_steps(old_titles: Sequence[str], new_titles: Sequence[str], *, is_revised: bool) -> dict[int, int]:

@@ -7,6 +7,7 @@ The lesson authoring guide describes every field.
 """
 
 from collections.abc import Sequence
+from itertools import batched
 from pathlib import Path
 from random import Random
 from typing import Annotated
@@ -18,7 +19,7 @@ from totemviz.activities.lessons.learner_actions import LessonAction
 from totemviz.activities.lessons.live_tasks import LiveSetup
 from totemviz.activities.lessons.outage_variants import LessonVariant
 from totemviz.activities.lessons.placeholders import format_key_placeholder
-from totemviz.activities.lessons.quiz import CHOICE_KEYS, Question
+from totemviz.activities.lessons.quiz import CHOICE_KEYS, Question, spread_correct_choices
 from totemviz.errors import UserError
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.speeds import SPEEDS
@@ -195,10 +196,10 @@ class Lesson(LessonFile, frozen=True, kw_only=True):
         lesson = self.for_variant(self.variants[attempt % len(self.variants)]) if self.variants else self
         return lesson.with_shuffled_choices(attempt)
 
-    def with_shuffled_choices(self, seed: int) -> Lesson:
+    def with_shuffled_choices(self, seed: int, *, is_spread: bool = True) -> Lesson:
         """Return a copy in which the choices of every question are shuffled. The same seed gives the same order.
 
-        The position of the correct choice varies from one question to the next.
+        If `is_spread` is false, one letter can be correct for all questions. Older progress refers to that order.
         """
         rng = Random(f"{self.name}/{seed}")
         correct_index = rng.randrange(len(CHOICE_KEYS))
@@ -208,9 +209,11 @@ class Lesson(LessonFile, frozen=True, kw_only=True):
             correct_index += rng.choice((1, 2))
             return question.with_shuffled_choices(rng, correct_index) if question else None
 
+        questions = [shuffle_question(question) for step in self.steps for question in (step.predict, step.saw)]
+        pairs = batched(spread_correct_choices(questions) if is_spread else questions, 2, strict=True)
         steps = tuple(
-            msgspec.structs.replace(step, predict=shuffle_question(step.predict), saw=shuffle_question(step.saw))
-            for step in self.steps
+            msgspec.structs.replace(step, predict=predict, saw=saw)
+            for step, (predict, saw) in zip(self.steps, pairs, strict=True)
         )
         return msgspec.structs.replace(self, steps=steps)
 
