@@ -5,18 +5,21 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from tests.paths import TESTS
 from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_checks import MAX_PRESSES, read_picture, step_without_waiting
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
+from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.dead_ends import DEVIATION_NOTE
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.task_solver import wait_for_task_job
 from totemviz.jobs import run_job
 from totemviz.session.speeds import SPEEDS
 from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks, SendMessage
+from totemviz.tui.app import TotemvizApp
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
@@ -180,10 +183,11 @@ async def test_trail_omits_a_repair_that_a_new_fault_has_undone() -> None:
 
 @pytest.mark.slow
 async def test_step_without_a_task_shows_its_own_headline() -> None:
-    async with drive(open_lesson("parts-of-a-node"), SMALL) as user:
-        while user.workspace.lesson.index < 1:
-            await finish_phase(user)
-        assert "101.conf" in user.lines[1]
+    lesson = find_lesson("the-problem")
+    last_step = replace(lesson.steps[-1], headline="The copies of 100.conf differ.")
+    lesson = replace(lesson, steps=(last_step,))
+    async with drive(TotemvizApp(on_start=lambda app: app.simulator.lessons.start(lesson)), SMALL) as user:
+        assert last_step.headline in user.lines[1]
 
 
 @pytest.mark.nightly

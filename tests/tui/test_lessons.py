@@ -38,7 +38,7 @@ from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.states import GATHER
 from totemviz.session.stepper import Stepper
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.lesson.panel import wrap_paragraph
+from totemviz.tui.lesson.panel_layout import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone, create_palette
@@ -344,7 +344,7 @@ def count_values(user: User, value: str) -> dict[str, int]:
 async def test_boxes_stay_in_place_as_they_are_revealed(size: tuple[int, int]) -> None:
     async with drive(open_lesson("parts-of-a-node"), size) as user:
         pictures = []
-        while not user.workspace.lesson.finished:
+        while user.workspace.lesson.index < 2:  # The third step replaces some of the boxes.
             pictures.append(locate_boxes(user))
             await finish_phase(user)
     assert all(earlier <= later for earlier, later in pairwise(pictures))

@@ -1,7 +1,7 @@
 """The text of the stall screen.
 
 The screen can compare two clusters with different host models. One behaves the way popular articles describe, and the
-other behaves the way real nodes did in our tests. Each sentence about a cluster depends only on that cluster's own
+other behaves the way lab nodes did in our tests. Each sentence about a cluster depends only on that cluster's own
 state and history.
 """
 
@@ -45,7 +45,7 @@ _NO_HA_NOTE = "Without high availability (HA), a node has no lock to renew, so a
 
 _NO_HA_VERDICT = (
     "The articles are right that a stalled disk blocks the node's writes. "
-    "Without HA, however, a real node stays a member and isn't reset."
+    "Without HA, however, a lab node stays a member and isn't reset."
 )
 _EXPIRED_VERDICT = (
     "You saved C only in the lower cluster. "
@@ -69,7 +69,7 @@ def format_title(cluster: StallCluster) -> str:
     """Return the title above a cluster. The title of the measured model names the file system."""
     if cluster.model is HostModel.ARTICLE:
         return "What articles claim"
-    return f"What real nodes do ({cluster.filesystem.label})"
+    return f"What lab nodes do ({cluster.filesystem.label})"
 
 
 def describe_setup(run: StallRun, cluster: StallCluster) -> str:
@@ -103,7 +103,7 @@ def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
 def _introduce(cluster: StallCluster) -> str:
     if cluster.model is HostModel.ARTICLE:
         return "This cluster behaves as popular articles claim."
-    return "This cluster behaves as real nodes did in tests."
+    return "This cluster behaves as lab nodes did in tests."
 
 
 def _has_timed_out_before_reset(cluster: StallCluster) -> bool:

@@ -30,9 +30,12 @@ def find_overflows(lesson: Lesson) -> Iterator[str]:
     """Yield a message for each text that doesn't fit, with the first of `CHECKED_SIZES` at which it doesn't.
 
     A text doesn't fit if it takes rows from the picture. A lesson with variants shows logs, which can spare rows, so
-    its text only has to fit without scrolling. Hints aren't checked.
+    its questions only have to fit without scrolling. Its explanations list the events of the outage, and can scroll.
+    Hints aren't checked.
     """
     for text in dict.fromkeys(iter_lesson_texts(lesson)):
+        if lesson.variant and text.is_prompt_optional:
+            continue
         for size in CHECKED_SIZES:
             # The simulator can also omit the heading, but that makes its panel shorter by the same row.
             has_heading = text.picture != "stall" or size.height > SHORT_STALL_HEIGHT

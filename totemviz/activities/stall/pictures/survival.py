@@ -1,7 +1,7 @@
 """The chart that compares how long a node survives a stalled disk on ext4 and on ZFS, on one time axis.
 
 Its runs cover several minutes each, so they are simulated in advance and stored in `survival.toml`. They have HA, and
-their write-ahead log grows as fast as it did on the quiet real nodes that we measured. The user's own
+their write-ahead log grows as fast as it did on the quiet lab nodes that we measured. The user's own
 stall replaces the run that began in the same way.
 """
 
