@@ -217,11 +217,21 @@ def test_empty_layer_name_is_reported(tmp_path: Path) -> None:
         validate_ui_references(parse_lesson(path.read_text(), path))
 
 
+@pytest.mark.slow
+def test_short_text_is_not_reported() -> None:
+    assert not list(find_overflows(load_lesson(SOURCE)))
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "text", ["The first step.", "That was another disk.", "No.", "Look at the client.", "The end."]
+    "text",
+    mark_all_but(
+        ["That was another disk.", "No."],
+        ["The first step.", "That was another disk.", "No.", "Look at the client.", "The end."],
+        pytest.mark.nightly,
+    ),
 )
 def test_text_that_does_not_fit_is_reported(text: str) -> None:
-    assert not list(find_overflows(parse_lesson(SOURCE.read_text(), SOURCE)))
     assert list(find_overflows(parse_lesson(SOURCE.read_text().replace(text, "word " * 120), SOURCE)))
 
 
