@@ -79,6 +79,7 @@ def _list_notes(outcome: Outcome, second_run_command: str) -> list[_Note]:
 
 def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> None:
     """Write the outputs that always cover the whole run."""
+    from totemviz.model.analysis.unwritten_logs import UnwrittenLogs
     from totemviz.session.export.logfiles import write_logs
     from totemviz.session.storage.serialize import describe_private_data
     from totemviz.sim.host.initial_database import CONFIG_DB
@@ -92,6 +93,8 @@ def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> N
         world.timeline.save(Path(request.out), private=bool(private_data))
     if request.logs is not None:
         write_logs(world.timeline, Path(request.logs), world.epoch_s)
+        if UnwrittenLogs().find_ids(world.timeline):
+            warn("The logs include lines that a real node wouldn't have saved, because its disk hung or failed.")
     for nodeid, name in request.databases:
         write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB, vacuum=True), private=True)
 

@@ -13,7 +13,8 @@ lines of those programs.
 
 Timestamps show the node's wall clock in UTC: the epoch of the simulation, plus virtual time, plus the node's clock skew
 (`ClockSet`). Lines from two nodes can therefore sort in a different order than they were written. Debug lines are
-omitted by default, because corosync's default level is info.
+omitted by default, because corosync's default level is info. The files have every other line that a daemon logged, as
+the Log page of the simulator does, even if the line never reached the node's disk (see `UnwrittenLogs`).
 """
 
 import re

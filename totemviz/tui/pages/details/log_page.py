@@ -1,8 +1,9 @@
 """The Log page of the Details view, which shows the daemons' log messages and explains the current message."""
 
 from totemviz.events import events as ev
-from totemviz.events.events import Event
+from totemviz.events.events import Event, EventId
 from totemviz.events.timeline import Timeline
+from totemviz.model.analysis.unwritten_logs import UnwrittenLogs
 from totemviz.model.narration.formatting import format_node, format_wall_time
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.effects import LogLevel
@@ -18,8 +19,8 @@ EXPLANATION_ROWS = 2
 class LogPage(EventListPage):
     """The Log page, which lists the log messages of the selected node, or of all nodes if none is selected.
 
-    Debug and trace messages are left out, and the bottom rows explain the current message. Assign to `render_context`
-    to draw the page.
+    The bottom rows explain the current message. Debug and trace messages are left out. In an outage to diagnose, so
+    are the lines that haven't reached a disk. Assign to `render_context` to draw the page.
     """
 
     help_text = (
@@ -31,6 +32,8 @@ class LogPage(EventListPage):
         super().__init__(predicate=self._is_listed)
         self._node = 0  # The ID of the node whose messages are listed, or 0 for all nodes.
         self._since_ns = 0  # During an outage, the messages from the cluster's startup are left out.
+        self._unwritten_logs = UnwrittenLogs()
+        self._hidden_ids: frozenset[EventId] = frozenset()
         self._outage_timeline: Timeline | None = None  # The last run that the user was asked to diagnose.
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
@@ -39,18 +42,21 @@ class LogPage(EventListPage):
         if context is not None:
             if context.hides_cause:
                 self._outage_timeline = context.timeline
-            self._update_filter(context.selected_node)
+            self._update_filter(context.selected_node, context.timeline)
         self.request_redraw()
 
-    def _update_filter(self, nodeid: int) -> None:
+    def _update_filter(self, nodeid: int, timeline: Timeline) -> None:
         since_ns = 0
+        hidden_ids: frozenset[EventId] = frozenset()
         if self._shows_outage:
             from totemviz.activities.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
 
             since_ns = STARTUP_NS
-        if (nodeid, since_ns) != (self._node, self._since_ns):
+            hidden_ids = self._unwritten_logs.find_ids(timeline)
+        if (nodeid, since_ns, hidden_ids) != (self._node, self._since_ns, self._hidden_ids):
             self._node = nodeid
             self._since_ns = since_ns
+            self._hidden_ids = hidden_ids
             self.set_filter(self._is_listed)
 
     @property
@@ -73,7 +79,7 @@ class LogPage(EventListPage):
 
     def _is_listed(self, event: Event) -> bool:
         body = event.body
-        if not isinstance(body, totem.Log) or event.time_ns < self._since_ns:
+        if not isinstance(body, totem.Log) or event.time_ns < self._since_ns or event.id in self._hidden_ids:
             return False
         if self._node and event.node != self._node:
             return False
@@ -84,7 +90,7 @@ class LogPage(EventListPage):
         assert context is not None
         name = format_node(context.state, context.selected_node) if context.selected_node else ""
         if context.hides_cause:  # The user is diagnosing an outage, so an empty log is a clue.
-            return f"{name} logged nothing." if name else "No node logged anything."
+            return f"The log of {name} has no lines from this period." if name else "The logs are empty."
         if context.is_recording and name:
             return f"The recording has no log messages from {name}."
         if context.is_recording and not context.state.is_from_logs:
