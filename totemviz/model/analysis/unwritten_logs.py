@@ -1,4 +1,4 @@
-"""Determines which log lines of a simulation haven't reached their node's system disk, so that an admin can't read them.
+"""Determines which log lines of a simulation haven't reached their node's system disk.
 
 While a disk is unresponsive, the lines wait in memory. They are written if the disk recovers, and are lost if the node
 is reset or turned off first. A disk with I/O errors loses them immediately. A slow disk only delays them, and a full
