@@ -12,7 +12,7 @@ from tests.tui.harness import drive
 from tests.tui.lesson_player import read_boxes
 from totemviz.activities.dials.cache import RunCache
 from totemviz.activities.dials.dial import find_dial
-from totemviz.activities.dials.disks import Verdict, describe_verdict, find_slowest_write_ns, is_fenced, judge_disk
+from totemviz.activities.dials.disks import Verdict, describe_verdict, find_longest_wait_ns, is_fenced, judge_disk
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.activities.dials.pictures.picture import draw_dial
 from totemviz.activities.dials.text import format_time_left
@@ -151,12 +151,12 @@ def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() ->
         zone_x = picture.canvas.get_text(picture.positions[0].y).index("┃")
         for chain, row in zip(experiment.list_all_chains(), picture.positions, strict=False):
             line = picture.canvas.get_text(row.y)
-            write_s = 60 if is_fenced(chain) else find_slowest_write_ns(chain) / SECOND
+            write_s = 60 if is_fenced(chain) else find_longest_wait_ns(chain) / SECOND
             lane_width = zone_x - re.search("[▆┄]", line).start()
             length = measure_drawn_bar(picture.canvas, row.y)
             length -= len("▆ fenced ") if "fenced" in line else 0  # These cells are beyond the lane.
             assert length == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
-            assert (("fenced" if is_fenced(chain) else judge_disk(chain)) in line) == (write_s <= race_s)
+            assert (("fenced" if is_fenced(chain) else judge_disk(chain)) in line) == (race_s > 0 and write_s <= race_s)
 
     experiment.race_ns = None
     assert not draw_dial(experiment, 120, 40).chains, "no panel is added after the race"
@@ -180,7 +180,7 @@ def test_disk_with_a_shorter_bar_never_gets_a_worse_verdict(
     run = disk_race.results[0][0].runs[0]
     outcome = replace(
         run.outcome,
-        writes=replace(run.outcome.writes, longest_s=write_s, failed=failed_writes),
+        writes=replace(run.outcome.writes, by_ha=False, longest_s=write_s, failed=failed_writes),
         states_s=dict.fromkeys(states, 1.0),
         fenced=("pve3",) if State.FENCED in states else (),
     )

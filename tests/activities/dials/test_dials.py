@@ -303,7 +303,6 @@ def test_run_with_too_many_events_is_abandoned(example: Path, monkeypatch: pytes
         ("0.duration", "0.duration.x", 4),
         ("interventions.0.duration", "cluster.totem.tokn", 4),
         ("interventions.0.duration", "disks.third", 4),
-        ('"interventions.0.duration"', '"disks.3"\ndisk_verdicts = true', 5),
         ("[[scenario.i", "[scenario.cluster.totem]\ntokn = 1\n[[scenario.i", 11),
         ("[[scenario.i", '[scenario.cluster]\nconf = "corosync.conf"\n[[scenario.i', 11),
         ('"9s"', "9", 5),
@@ -345,7 +344,7 @@ def test_worst_run_decides_the_verdict_on_a_disk() -> None:
     assert not describe_result(chain)
     fast = chain.runs[0]
     for changes, verdict in (({"longest_s": 4}, Verdict.USABLE), ({"hanging": 1}, Verdict.UNFIT)):
-        slow = fast._replace(outcome=replace(fast.outcome, writes=replace(fast.outcome.writes, **changes)))
+        slow = fast._replace(outcome=replace(fast.outcome, writes=replace(fast.outcome.writes, by_ha=False, **changes)))
         chain.runs = [fast, slow, fast]
         assert judge_disk(chain) is verdict
         assert chain.worst_run is slow

@@ -267,8 +267,6 @@ def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
         yield ["runs"], f"runs is {file.runs}; use 1 to {MAX_RUNS}"
     if file.disk_verdicts and not file.varies_disk:
         yield ["disk_verdicts"], "only disks can get verdicts; use a field such as disks.3"
-    if file.disk_verdicts and not any(isinstance(action, WriteFile) for action in file.scenario.interventions):
-        yield ["disk_verdicts"], 'a verdict needs a write; add an intervention with action = "write"'
     if file.field in ("host_model", "idle_writes"):
         yield ["field"], f"a dial sets {file.field} itself; use another field"
     if dial.cluster is not None and file.field.startswith("cluster."):

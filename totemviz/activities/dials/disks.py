@@ -4,12 +4,11 @@ The `system-disk` dial runs the same backup on several types of disk. The verdic
 `disk_profiles.toml`, not real hardware.
 """
 
-from collections.abc import Iterator
 from enum import StrEnum
 
 from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.experiment import DialExperiment
-from totemviz.formatting import format_duration
+from totemviz.formatting import format_duration, join_with_and
 from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.sim.storage.disk_profiles import (
@@ -26,7 +25,8 @@ SLOW_WRITE_NS = SECOND
 class Verdict(StrEnum):
     """A disk's suitability as a system disk, based only on the length of its bar (see `measure_bar_ns`).
 
-    With a `GOOD` disk, no write is slow. A disk is `UNFIT` if its bar is at least as long as an HA round.
+    With a `GOOD` disk, no write is slow, or /etc/pve never hangs if the scenario has no writes. A disk is `UNFIT` if
+    its bar is at least as long as an HA round.
     """
 
     GOOD = "good"
@@ -51,12 +51,12 @@ def _is_built_in(disk: DiskProfile) -> bool:
     return disk.name in DISK_PROFILES
 
 
-def find_slowest_write_ns(chain: Chain) -> int | None:
-    """Return the slowest write in the finished runs, or None if there are none or if a write didn't succeed."""
-    times_ns = [run.slowest_write_ns for run in chain.runs]
-    if None in times_ns:
+def find_longest_wait_ns(chain: Chain) -> int | None:
+    """Return the longest wait in the finished runs, or None if there are none or if a write didn't succeed."""
+    times_ns = [run.longest_wait_ns for run in chain.runs]
+    if not times_ns or None in times_ns:
         return None
-    return max((time_ns for time_ns in times_ns if time_ns), default=None)
+    return max(filter(None, times_ns), default=0)
 
 
 def is_fenced(chain: Chain) -> bool:
@@ -65,15 +65,15 @@ def is_fenced(chain: Chain) -> bool:
 
 
 def measure_bar_ns(chain: Chain) -> int:
-    """Return the length of a disk's bar in the race, which is its slowest write, capped at the watchdog timeout.
+    """Return the length of a disk's bar in the race, which is its longest wait, capped at the watchdog timeout.
 
     If a write didn't succeed or a node was fenced, the bar has the full length.
     """
     full_ns = CLIENT_TIMEOUT_S * SECOND
-    write_ns = find_slowest_write_ns(chain)
-    if write_ns is None or is_fenced(chain):
+    wait_ns = find_longest_wait_ns(chain)
+    if wait_ns is None or is_fenced(chain):
         return full_ns
-    return min(write_ns, full_ns)
+    return min(wait_ns, full_ns)
 
 
 def find_race_end_ns(experiment: DialExperiment) -> int:
@@ -88,23 +88,37 @@ def judge_disk(chain: Chain) -> Verdict | None:
     bar_ns = measure_bar_ns(chain)
     if bar_ns >= ROUND_S * SECOND:
         return Verdict.UNFIT
-    return Verdict.GOOD if bar_ns < SLOW_WRITE_NS else Verdict.USABLE
+    is_fast = bar_ns < SLOW_WRITE_NS if chain.runs[0].has_writes else bar_ns == 0
+    return Verdict.GOOD if is_fast else Verdict.USABLE
 
 
 def describe_verdict(chain: Chain) -> str:
-    """Return the verdict on a disk and its slowest write as sentences, or "" until all runs have finished."""
+    """Return the verdict on a disk and its reason as sentences, or "" until all runs have finished."""
     verdict = judge_disk(chain)
     if verdict is None:
         return ""
     disk = get_disk(chain)
     subject = f"This {disk.title}" if _is_built_in(disk) else "Your disk"
     sentence = f"{subject} {_VERDICT_PHRASES[verdict]}."
+    return f"{sentence} {_describe_harm(chain)}"
+
+
+def _describe_harm(chain: Chain) -> str:
+    """Describe the first run, which is the one that `totemviz run` describes, and what was worse in its repeats."""
+    first = chain.runs[0]
+    worst_ns = find_longest_wait_ns(chain)
+    if first.outcome.fenced:
+        return "Its node was fenced."
+    if worst_ns is None:
+        return "With other timing, the node was fenced." if is_fenced(chain) else "Some writes didn't succeed."
+    if not worst_ns:
+        return "/etc/pve didn't hang."
+    wait = format_duration(first.longest_wait_ns or 0)
+    clause = f"A write took {wait}" if first.has_writes else f"/etc/pve hung for {wait}"
     if is_fenced(chain):
-        return f"{sentence} Its node was fenced."
-    write_ns = find_slowest_write_ns(chain)
-    if write_ns is None:
-        return f"{sentence} Some writes didn't succeed."
-    return f"{sentence} A write took up to {format_duration(write_ns)}."
+        return f"{clause}. With other timing, the node was fenced."
+    worst = format_duration(worst_ns)
+    return f"{clause}." if worst == wait else f"{clause} ({worst} in the worst run)."
 
 
 def format_fsync_time(disk: DiskProfile) -> str:
@@ -112,19 +126,26 @@ def format_fsync_time(disk: DiskProfile) -> str:
     return format_duration(SECOND // disk.fsync_per_second)
 
 
-def format_slowest_write(chain: Chain) -> str:
-    """Return the duration of the slowest write, or `failed`, or `?` if no run has finished."""
-    write_ns = find_slowest_write_ns(chain)
-    if write_ns is None:
+def format_longest_wait(chain: Chain) -> str:
+    """Return the duration of the longest wait, `no hang`, `failed`, or `?` if no run has finished."""
+    wait_ns = find_longest_wait_ns(chain)
+    if wait_ns is None:
         return "failed" if chain.runs else "?"
-    return format_duration(write_ns)
+    return format_duration(wait_ns) if wait_ns else "no hang"
 
 
-def iter_assumptions(chain: Chain) -> Iterator[str]:
-    """Yield sentences that describe the assumptions behind a disk's verdict."""
+def describe_assumptions(chain: Chain) -> str:
+    """Return a sentence with the assumptions behind a disk's verdict."""
+    of_first_run = chain.runs[0].caveats.assumptions if chain.runs else ()
+    assumptions = [chain.filesystem.label, f"a write speed of {get_disk(chain).write_speed} MB/s", *of_first_run]
+    return f"This assumes {join_with_and(assumptions)}."
+
+
+def describe_doubt(chain: Chain) -> str:
+    """Return what else could make a disk's verdict too favorable, or ""."""
     disk = get_disk(chain)
-    yield f"The verdict assumes a write speed of {disk.write_speed} MB/s."
     if _is_built_in(disk):
-        yield chain.dial.file.note
-    elif disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
-        yield "Unless the disk is a fast NVMe SSD or has a protected cache, it might be skipping flushes."
+        return chain.dial.file.note
+    if disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
+        return "Unless the disk is a fast NVMe SSD or has a protected cache, it might be skipping flushes."
+    return ""

@@ -14,7 +14,7 @@ from totemviz.model.outcomes.caveats import Caveats
 from totemviz.model.outcomes.close_calls import is_close_call
 from totemviz.model.outcomes.outcome import Outcome, depends_on_luck
 from totemviz.model.outcomes.summary import summarize
-from totemviz.model.spans.periods import is_serious, list_periods
+from totemviz.model.spans.periods import is_serious, list_periods, select_spans
 from totemviz.model.spans.spans import Span
 from totemviz.session.omissions import list_caveats
 from totemviz.session.runs.outcome import measure_outcome
@@ -58,6 +58,7 @@ class DialRun(NamedTuple):
         caveats: The caveats of the outcome, with the same labels.
         start_ns: The time of the first fault.
         end_ns: The time at which the run ended.
+        longest_hang_ns: The longest time for which /etc/pve hung on a node, or 0 if it never did.
     """
 
     dominoes: tuple[Domino, ...]
@@ -68,6 +69,7 @@ class DialRun(NamedTuple):
     timeouts: Timeouts
     start_ns: int
     end_ns: int
+    longest_hang_ns: int
 
     @property
     def fallen(self) -> list[Domino]:
@@ -75,12 +77,20 @@ class DialRun(NamedTuple):
         return [domino for domino in self.dominoes if domino.span is not None]
 
     @property
+    def has_writes(self) -> bool:
+        """Whether the scenario writes a file. HA's own writes are measured only if it doesn't."""
+        return self.outcome.writes is not None and not self.outcome.writes.by_ha
+
+    @property
+    def longest_wait_ns(self) -> int | None:
+        """The value that a disk is judged by: `slowest_write_ns`, or `longest_hang_ns` if there are no writes."""
+        return self.slowest_write_ns if self.has_writes else self.longest_hang_ns
+
+    @property
     def slowest_write_ns(self) -> int | None:
         """The duration of the slowest of the scenario's writes, or None unless there are some and all succeeded."""
         writes = self.outcome.writes
-        if writes is None or writes.by_ha:  # HA's own writes are measured only if the scenario has none.
-            return None
-        if writes.failed or writes.hanging or writes.longest_s is None:
+        if writes is None or writes.by_ha or writes.failed or writes.hanging or writes.longest_s is None:
             return None
         return round(writes.longest_s * SECOND)
 
@@ -112,6 +122,7 @@ def measure_run(states: Sequence[State], session: Simulation) -> DialRun:
     cluster = session.cursor.state
     end_ns = session.world.now_ns
     phraser = Phraser.with_labels(cluster, end_ns)
+    hangs = select_spans(periods, State.PMXCFS_BLOCKED)
     return DialRun(
         dominoes=tuple(_measure_domino(state, periods, session, outcome) for state in states),
         outcome=outcome,
@@ -121,6 +132,7 @@ def measure_run(states: Sequence[State], session: Simulation) -> DialRun:
         timeouts=session.history.series.get_timeouts(end_ns),
         start_ns=int(find_first_fault(session.scenario).at),
         end_ns=end_ns,
+        longest_hang_ns=max((hang.get_duration_ns(end_ns) for hang in hangs), default=0),
     )
 
 

@@ -19,7 +19,7 @@ class DialExperiment:
         results: For each position, the chain of each host model.
         index: The index of the selected position.
         chain_index: The index of the selected chain of that position.
-        race_ns: The elapsed time in the race, which is an animation of the slowest write on each disk. The value is 0
+        race_ns: The elapsed time in the race, which is an animation of the longest wait on each disk. The value is 0
             before the start, and None if the race is over or the dial has no race.
     """
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from totemviz.activities.dials.chain import Chain
-from totemviz.activities.dials.dial import Dial, find_first_fault
-from totemviz.activities.dials.disks import describe_verdict, iter_assumptions
+from totemviz.activities.dials.dial import Dial
+from totemviz.activities.dials.disks import describe_assumptions, describe_doubt, describe_verdict, is_fenced
 from totemviz.activities.dials.dominoes import FENCING_STATES, DialRun, Domino
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.events.state_table import get_rank, get_row
@@ -132,9 +132,7 @@ def format_setting(dial: Dial) -> str:
 
 def format_caption(chain: Chain) -> str:
     """Return the dial's own text after the name of a chain's host model, or ""."""
-    scenario = chain.position.scenario
-    filesystem = scenario.get_filesystem(getattr(find_first_fault(scenario), "node", 0))
-    return chain.dial.file.captions.get(chain.model, "").replace("{filesystem}", filesystem.label)
+    return chain.dial.file.captions.get(chain.model, "").replace("{filesystem}", chain.filesystem.label)
 
 
 def describe_limit(experiment: DialExperiment, model: HostModel) -> str:
@@ -209,15 +207,23 @@ def describe_progress(chain: Chain) -> str:
     return f"The result isn't final yet ({len(chain.runs)} of {chain.run_count} runs simulated)."
 
 
+def describe_disk(chain: Chain) -> str:
+    """Return the verdict on a disk, what other timing can change, and what the verdict assumes."""
+    warnings = () if is_fenced(chain) else iter_warnings(chain)  # The verdict already reports a fencing.
+    return " ".join([describe_result(chain) or describe_progress(chain), *warnings, describe_assumptions(chain)])
+
+
 def choose_note(experiment: DialExperiment) -> str:
     """Return the remarks about the selected position, starting with the most important one."""
     chain = experiment.chain
-    sentences = list(iter_warnings(chain))
-    if sentences and len(experiment.chains) > 1:
-        sentences.insert(0, f"{chain.model.value.capitalize()} model:")
+    model = f"{chain.model.value.capitalize()} model:" if len(experiment.chains) > 1 else ""
     if experiment.dial.file.disk_verdicts:
-        sentences = [describe_result(chain) or describe_progress(chain), *sentences, *iter_assumptions(chain)]
-    elif unfinished := [other for other in experiment.chains if not other.is_final]:
+        omissions = Caveats(not_modeled=chain.runs[0].caveats.not_modeled).describe() if chain.runs else ()
+        return " ".join(filter(None, [model, describe_disk(chain), describe_doubt(chain), *omissions]))
+    sentences = list(iter_warnings(chain))
+    if sentences:
+        sentences.insert(0, model)
+    if unfinished := [other for other in experiment.chains if not other.is_final]:
         sentences.append(describe_progress(unfinished[0]))
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")

@@ -1,4 +1,4 @@
-"""The disk table, which shows each disk's slowest write as a bar that races toward the watchdog timeout.
+"""The disk table, which shows each disk's longest wait as a bar that races toward the watchdog timeout.
 
 Each disk has one chain, and one track (`lane`) for its bar. During the animated race, all bars grow as `race_ns`
 increases. Otherwise, `race_ns` is None, and the bars are drawn at their final lengths.
@@ -9,7 +9,7 @@ from math import ceil
 from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.disks import (
     Verdict,
-    format_slowest_write,
+    format_longest_wait,
     get_disk,
     is_fenced,
     judge_disk,
@@ -41,7 +41,7 @@ _MIN_SPACIOUS_HEIGHT = 26
 def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
     """Draw a row for each disk, and an "Add your own disk" row until the user adds one. Return the rows' regions.
 
-    The scale is linear. The watchdog countdown starts up to one HA round before a write, so its timeout is a zone.
+    The scale is linear. The watchdog countdown starts up to one HA round before a wait, so its timeout is a zone.
     """
     is_narrow = area.width < _MIN_WIDTH_WITH_LONG_HEADINGS
     is_spacious = area.height >= _MIN_SPACIOUS_HEIGHT
@@ -63,7 +63,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put(right, area.y, "┃ watchdog", Tone.PROBLEM)
     else:
         limit = f"watchdog: {CLIENT_TIMEOUT_S - ROUND_S}–{CLIENT_TIMEOUT_S} s ┃"
-        canvas.put(left + 1, area.y, choose_label(["Slowest write", "Write"], length - len(limit) - 1), Tone.FAINT)
+        canvas.put(left + 1, area.y, choose_label(["Longest wait", "Wait"], length - len(limit) - 1), Tone.FAINT)
         canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
     # The name and statistics of each disk
@@ -104,11 +104,11 @@ def _draw_watchdog_zone(canvas: Canvas, lanes: Region) -> None:
 
 
 def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) -> None:
-    """Draw a disk's slowest write and its duration. When the write completes, draw the verdict after the lane."""
+    """Draw a disk's longest wait and its duration. When the wait is over, draw the verdict after the lane."""
     bar_ns = measure_bar_ns(chain)
     verdict = judge_disk(chain)
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
-    if race_ns is not None and race_ns < bar_ns:  # The write is still waiting.
+    if race_ns is not None and race_ns < max(bar_ns, 1):  # Even an empty bar has no result before the start.
         if race_ns > 0:
             _draw_bar(canvas, lane, race_ns, format_wait(race_ns), Tone.DATA)
     elif verdict is None:
@@ -118,7 +118,7 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
         canvas.put_chip(x, lane.y, "fenced", Tone.PROBLEM)
     else:
         mark, tone = _VERDICT_MARKS[verdict]
-        _draw_bar(canvas, lane, bar_ns, format_slowest_write(chain), tone)
+        _draw_bar(canvas, lane, bar_ns, format_longest_wait(chain), tone)
         x = lane.right + len("┃ ")
         canvas.put(x, lane.y, choose_label([f"{mark} {verdict}", mark], canvas.width - x), tone)
 

@@ -18,7 +18,7 @@ MAX_WIDTH = 116
 RACE_SPEED = 5
 """The number of simulated seconds per wall-clock second in a disk race."""
 _RACE_HEADINGS = (
-    f"A backup saturates each disk. How long does a write wait? ({RACE_SPEED}× speed)",
+    f"A backup saturates each disk. How long does /etc/pve hang? ({RACE_SPEED}× speed)",
     "A backup on each disk",
 )
 _MIN_PANEL_HEIGHT = 8
