@@ -360,7 +360,7 @@ def test_full_disk_rejects_only_writes_that_need_space():
     ring_id = disk.write_file("ringid_1", b"\1" * 8)
     complete_all(disk)
     disk.full = True
-    with pytest.raises(apsw.FullError):
+    with pytest.raises(apsw.FullError, match="database or disk is full"):
         commit(connection, 2)
     with pytest.raises(OSError, match="No space left"):
         disk.write_file("new", b"1")
@@ -380,7 +380,7 @@ def test_io_error_rejects_writes_but_not_reads():
     commit(connection, 1)
     complete_all(disk)
     disk.io_error = True
-    with pytest.raises(apsw.IOError):
+    with pytest.raises(apsw.IOError, match="disk I/O error"):
         commit(connection, 2)
     with pytest.raises(OSError, match="Input/output"):
         disk.write_file("ringid_1", b"\1" * 8)

@@ -26,6 +26,8 @@ type FileContents = dict[str, FileContent]
 """File contents by file name."""
 
 _SQLITE_ERROR: dict[int, int] = {Errno.EIO: apsw.SQLITE_IOERR, Errno.ENOSPC: apsw.SQLITE_FULL}
+_SQLITE_ERROR_TEXT: dict[int, str] = {Errno.ENOSPC: "database or disk is full", Errno.EIO: "disk I/O error"}
+"""The text from `sqlite3_errmsg`, which pmxcfs logs. APSW passes on the exception of a VFS without adding it."""
 _EPOCH_DAY = 2440587.5  # 1970-01-01 as a Julian day. The real clock is never read.
 _MS_PER_DAY = 86_400_000
 _vfs_numbers = itertools.count(1)  # Each registered VFS needs a unique name.
@@ -123,7 +125,9 @@ class DiskVfs(apsw.VFS):
         """
         operation = DiskOperation(DiskIo(op, file, offset, length), data)
         if error_number := self._issue(operation):
-            raise apsw.exception_for(_SQLITE_ERROR[error_number])
+            error = apsw.exception_for(_SQLITE_ERROR[error_number])
+            error.args = (_SQLITE_ERROR_TEXT[error_number],)
+            raise error
         operation.apply(self.files)
 
     def xOpen(self, name: str | apsw.URIFilename | None, flags: list[int]) -> apsw.VFSFile:
