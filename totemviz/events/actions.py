@@ -104,6 +104,12 @@ def measure_action_ns(action: Intervened) -> int:
     return repeats_ns + numbers.get("duration", 0) + numbers.get("downtime", 0)
 
 
+def count_test_messages(action: Intervened) -> int:
+    """Return the number of test messages that an intervention asks for, which is 0 for all actions but `send`."""
+    count = action.arguments.get("count")
+    return 0 if action.action != "send" else count if isinstance(count, int) else 1
+
+
 def is_repair(action: Intervened) -> bool:
     """Return whether an intervention is meant to repair a fault."""
     match action.action, action.arguments:
@@ -221,6 +227,10 @@ _PHRASES = {
     "packet": (
         "{{ kind|packet if kind else 'the packet of event ' ~ sent_event }}"
         "{% if target %} to {{ target|nodes }}{% endif %}"
+    ),
+    "messages": (  # Older event files have neither field.
+        "{{ count ~ ' messages' if count|default(1) > 1 else 'a message' }}"
+        "{% if size_kib|default(0) %} of {{ size_kib }} KiB{% endif %}"
     ),
     "switches": (
         "{% if all_switches is true %}all {{ 'switch ports of ' ~ node|nodes if node else 'switches' }}"

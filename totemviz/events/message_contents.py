@@ -232,7 +232,7 @@ def _read_status_message(message: pmxcfs.NormalMessage) -> MessageContent:
     if not message.payload.startswith(TEST_MESSAGE_KEY.encode()):
         return MessageContent(Purpose.NODE_STATUS)
     _, text = decode_status_update(message.payload)
-    return MessageContent(Purpose.TEST_MESSAGE, data=text)
+    return MessageContent(Purpose.TEST_MESSAGE, data=text.partition(b"\0")[0])  # The rest is padding.
 
 
 def _read_sync_message(message: pmxcfs.StateMessage) -> MessageContent:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from totemviz.events.actions import count_test_messages
 from totemviz.jobs import Job
 from totemviz.model.steps.stages import SENDING_STAGE
 from totemviz.model.steps.step import Moment, Step
@@ -69,11 +70,11 @@ def _get_lead_ns(intervention: AnyIntervention) -> int:
 
 
 def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
-    """Return the stage of the current token visit if `intervention` can still send a message in it, or 0."""
+    """Return the stage of the current token visit if `intervention` can still send a single message in it, or 0."""
     state = session.cursor.state
     visit = state.visit
     action = intervention.to_event_body()
-    if visit is None or action.action != "send" or action.arguments.get("node") != visit.node:
+    if visit is None or count_test_messages(action) != 1 or action.arguments.get("node") != visit.node:
         return 0
     if visit.stage >= SENDING_STAGE or visit.started_ns != session.cursor_time_ns:
         return 0

@@ -11,7 +11,7 @@ from totemviz.formatting import format_count, format_duration, pluralize
 from totemviz.model.headlines import recorded_text
 from totemviz.model.headlines.cascade_text import describe_cascade_step
 from totemviz.model.headlines.situation import Situation
-from totemviz.model.narration import membership_text, token_text, write_text
+from totemviz.model.narration import flow_text, membership_text, token_text, write_text
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event
 from totemviz.model.narration.formatting import format_node, format_nodes
@@ -20,6 +20,7 @@ from totemviz.model.outcomes.outcome_text import describe_outcome
 from totemviz.model.outcomes.verdict import NO_VERDICT_TEXT, VerdictText
 from totemviz.model.spans.periods import select_spans
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.queries.flow_control import get_burst, is_burst_step
 from totemviz.model.state.records.token import is_duplicate_token
 from totemviz.model.state.records.writes import WriteStage
 from totemviz.model.steps.focus import Focus
@@ -79,7 +80,8 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
         main, *details = sentences
         if step.hides_repeats:
             details.insert(0, recorded_text.RECURRING_MEMBERSHIP)
-        if step.skipped_laps and not focus.follows_writes:  # Pictures that follow writes don't show laps.
+        # Pictures that follow writes don't show laps, and a burst counts the visits that it skips.
+        if step.skipped_laps and not focus.follows_writes and not is_burst_step(state):
             details.append(f"This step skipped {format_count(step.skipped_laps, 'lap')}.")
     return [phraser.to_sentence(main), *details] if main else []
 
@@ -140,6 +142,8 @@ def _describe_event(kind: StepKind, state: ClusterState, focus: Focus, *, is_rou
             return membership_text.describe_membership_step(state, event.node)
         case StepKind.MULTICAST:
             return recorded_text.describe_multicast(state, event)
+        case StepKind.QUEUED if burst := get_burst(state):
+            return flow_text.describe_queued_burst(state, burst)
         case StepKind.QUEUED:
             return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
         case StepKind.ARRIVAL:
@@ -207,10 +211,11 @@ def _describe_arrival(state: ClusterState, event: ev.Event) -> list[str]:
     message = find_arrived_message(state, event)
     assert message is not None
     node = format_node(state, event.node)
-    name = f"message {message.seq}"
+    unit = flow_text.name_unit(state)
+    name = f"{unit} {message.seq}"
     if isinstance(event.body, ev.DatagramReceived):
         missing = state.multicasts.get_aru(event.node, message.ring_id) + 1
-        return [f"{node} receives {name}, but holds it back.", f"It has to deliver message {missing} first."]
+        return [f"{node} receives {name}, but holds it back.", f"It has to deliver {unit} {missing} first."]
     if event.node in message.missed_by:
         return [f"{node} now has {name}, which it had missed, and delivers it."]
     nodeids = sorted(message.delivered)

@@ -31,7 +31,7 @@ MAX_NAMED_GUESTS = 2
 """The maximum number of guests that are listed by name. Larger groups are counted."""
 
 _DAEMONS = ("corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux")
-_LOWERCASE_PREFIXES = ("corosync.conf", "ha-manager", "pvecm", "totem.")
+_LOWERCASE_PREFIXES = ("corosync.conf", "fcc", "ha-manager", "pvecm", "totem.")
 
 RULE_NAMES: dict[str, str] = {
     ProtocolRule.TOTAL_ORDER: "total order",
@@ -196,7 +196,7 @@ def get_miss_count(state: ClusterState) -> int:
 
 
 def get_window_size(state: ClusterState) -> int:
-    """Return `window_size`: the maximum number of messages that all nodes can send in one rotation."""
+    """Return `window_size`: the maximum number of packets that all nodes can send in one rotation."""
     return state.get_limit("window_size")
 
 

@@ -83,7 +83,7 @@ def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:
         return [f"Recovery: {name} doesn't resend old messages, because that rule is disabled."]
     purpose = "Members of the same old ring share the messages that they still have."
     if resent := state.multicasts.list_recovery_resends(node.info.nodeid, node.ring_id):
-        return [f"Recovery: {name} resends old {name_messages(resent)}.", purpose]
+        return [f"Recovery: {name} resends old {name_messages(state, resent)}.", purpose]
     if state.is_phase_complete(node.info.nodeid):
         return [f"Recovery: {format_nodes(state, sorted(node.ring_members))} check for missing old messages.", purpose]
     return [f"Recovery: {name} checks whether any member is missing old messages.", purpose]

@@ -44,9 +44,9 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
 
 
 def list_test_texts(contents: Sequence[MessageContent]) -> list[str]:
-    """Return the texts of the test messages among the contents of a multicast."""
+    """Return the texts of the test messages that end in a multicast with these contents."""
     tests = (content for content in contents if content.purpose is Purpose.TEST_MESSAGE)
-    return [content.data.decode(errors="replace") for content in tests if content.data]
+    return [content.data.decode(errors="replace") for content in tests if content.data and content.is_complete]
 
 
 def _label_test_messages(texts: Sequence[str]) -> tuple[str, ...]:
@@ -79,6 +79,8 @@ def _label_file_change(content: MessageContent, watched: WatchedLine | None) -> 
 def describe_message(contents: Sequence[MessageContent]) -> str:
     """Return a noun phrase for a multicast with these contents, such as `an HA status update`."""
     content = select_main_content(contents)
+    if (count := sum(item.purpose is Purpose.FILE_CHANGE for item in contents if item.is_complete)) > 1:
+        return f"{count} changes to /etc/pve"
     if content.purpose is Purpose.FILE_CHANGE:
         name = escape_controls(basename(content.file))
         phrase = f"a change to the temporary file for {name}" if content.is_temporary else f"a change to {name}"

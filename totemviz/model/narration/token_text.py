@@ -8,11 +8,14 @@ Each function returns the main sentence first. That sentence makes sense alone, 
 from collections.abc import Sequence
 
 from totemviz.events.events import UNKNOWN
-from totemviz.formatting import format_count, pluralize
-from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs, get_miss_count, get_window_size
+from totemviz.formatting import pluralize
+from totemviz.model.narration.flow_text import describe_burst_visit, describe_packing, describe_sending, name_unit
+from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs, get_miss_count
 from totemviz.model.narration.message_text import describe_message
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.queries.flow_control import find_send_limit, get_burst, is_burst_step
 from totemviz.model.state.queries.kept_copies import CopyStatus, find_missed_message, get_copy_status
+from totemviz.model.state.records.burst import SendLimit
 from totemviz.model.state.records.token import TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
@@ -42,6 +45,8 @@ def _describe_stage(state: ClusterState, *, explains_aru: bool) -> list[str]:
     visit = state.visit
     if state.token.status != "at" or visit is None:
         return []
+    if visit.passed and (burst := get_burst(state)) and is_burst_step(state):
+        return describe_burst_visit(state, burst, visit, visit.passed)
     if visit.passed:
         sentences = _describe_pass(state, visit, visit.passed)
         return sentences if explains_aru else sentences[:1]
@@ -68,8 +73,8 @@ def _describe_arrival(state: ClusterState, nodeid: int, token: totem.TokenReceiv
         has_captured_gap = aru < token.seq and aru + 1 in missing_seqs
     if token.is_behind or has_captured_gap:
         return [
-            f"{node} receives the token and sees that it is missing a message.",
-            f"The token's seq is {token.seq}, but {node} only has messages up to {aru}.",
+            f"{node} receives the token and sees that it is missing a {name_unit(state)}.",
+            f"The token's seq is {token.seq}, but {node} only has {name_unit(state)}s up to {aru}.",
         ]
     return [f"{node} receives the token, so {_describe_right_to_send(state, nodeid)}."]
 
@@ -77,49 +82,34 @@ def _describe_arrival(state: ClusterState, nodeid: int, token: totem.TokenReceiv
 def _describe_retransmit_check(state: ClusterState, nodeid: int, check: totem.RetransmitChecked) -> list[str]:
     node = format_node(state, nodeid)
     if check.resent:
-        return [f"{node} finds a retransmit request and resends {name_messages(check.resent)}."]
+        return [f"{node} finds a retransmit request and resends {name_messages(state, check.resent)}."]
     if check.requested:
         return [
-            f"{node} adds {name_messages(check.requested)} to the token's retransmit list (rtr).",
+            f"{node} adds {name_messages(state, check.requested)} to the token's retransmit list (rtr).",
             "The next node that has a copy will resend it.",
         ]
     if not check.missing:
         return [f"{node} has nothing to retransmit."]
     seq, visits = check.missing[0]
     if ProtocolRule.RETRANSMIT_LIST in state.missing_rules:
-        return [f"{node} is missing message {seq} but doesn't request it."]
+        return [f"{node} is missing {name_unit(state)} {seq} but doesn't request it."]
     progress = "" if visits == UNKNOWN else f" ({visits} so far)"
     return [
-        f"{node} is missing message {seq} but doesn't request it yet.",
+        f"{node} is missing {name_unit(state)} {seq} but doesn't request it yet.",
         f"It might just be late, so {node} waits for {get_miss_count(state)} token visits{progress}.",
     ]
 
 
 def _describe_multicast(state: ClusterState, visit: TokenVisit, multicast: totem.MessagesMulticast) -> list[str]:
     node = format_node(state, visit.node)
-    # The send queue counts whole messages, as the picture does. `multicast.queued` counts their fragments.
-    is_window_full = multicast.queued > 0
-    waiting = describe_full_window(state, state.nodes[visit.node].queue) if is_window_full else []
+    if is_burst_step(state) or find_send_limit(state, visit) is not SendLimit.QUEUE:
+        return [describe_sending(state, visit), *describe_packing(state, visit)]
     if multicast.count:
-        sent = f"{node} multicasts {name_messages(multicast.seqs)} to all {name_peer(state, visit.node)}s."
-        details = waiting or describe_contents(state, visit.node, multicast.seqs)
-        return [sent, *details]
-    if is_window_full:
-        blocked = f"{node} can't send, because the flow control window is full."
-        return [blocked, *waiting]
+        sent = f"{node} multicasts {name_messages(state, multicast.seqs)} to all {name_peer(state, visit.node)}s."
+        return [sent, *describe_contents(state, visit.node, multicast.seqs)]
     if visit.sent_count:
         return [f"{node} has nothing new to send."]
     return [f"{node} has nothing to send."]
-
-
-def describe_full_window(state: ClusterState, queued: int) -> list[str]:
-    """Explain why `queued` messages are left in a send queue after a token visit. The list is empty if none are."""
-    if queued <= 0:
-        return []
-    return [
-        f"Flow control makes {format_count(queued, 'message')} wait for a later lap.",
-        f"Together, the nodes can send {format_count(get_window_size(state), 'message')} per lap.",
-    ]
 
 
 def describe_contents(state: ClusterState, nodeid: int, seqs: Sequence[int]) -> list[str]:
@@ -156,14 +146,14 @@ def _explain_aru(state: ClusterState, visit: TokenVisit, passed: totem.TokenPass
         return [f"{format_node(state, visit.node)} has caught up, so it raises aru to {aru} and clears aru_addr."]
     has_sent = passed.seq > visit.received.seq
     if has_sent and aru == passed.seq:
-        return [f"The sender raises aru to {aru}. Any node that lacks message {aru} lowers it again."]
+        return [f"The sender raises aru to {aru}. Any node that lacks {name_unit(state)} {aru} lowers it again."]
     is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, visit.received.ring_id) == aru
     if not is_held_back:
         return []
     lagging = format_node(state, passed.aru_addr)
     if passed.aru_addr == visit.node and aru < visit.received.aru:
-        return [f"{lagging} lowers aru to {aru}, because it is missing message {aru + 1}."]
-    return [f"aru stays at {aru} until {lagging} has message {aru + 1}."]
+        return [f"{lagging} lowers aru to {aru}, because it is missing {name_unit(state)} {aru + 1}."]
+    return [f"aru stays at {aru} until {lagging} has {name_unit(state)} {aru + 1}."]
 
 
 def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
@@ -245,6 +235,7 @@ def name_peer(state: ClusterState, nodeid: int) -> str:
     return "member" if _lacks_members(state, nodeid) else "node"
 
 
-def name_messages(seqs: Sequence[int]) -> str:
-    """Return a phrase such as `message 39` or `messages 39–44` for ascending sequence numbers."""
-    return f"{pluralize(seqs, 'message', 'messages')} {format_seqs(seqs)}"
+def name_messages(state: ClusterState, seqs: Sequence[int]) -> str:
+    """Return a phrase such as `message 39` or `packets 39–44` for ascending sequence numbers."""
+    unit = name_unit(state)
+    return f"{pluralize(seqs, unit, f'{unit}s')} {format_seqs(seqs)}"

@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from totemviz.events.events import DiskWrittenBack
 from totemviz.events.status import Part
-from totemviz.formatting import format_duration, pluralize
+from totemviz.formatting import format_count, format_duration, pluralize
+from totemviz.model.narration.flow_text import name_unit
 from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
-from totemviz.model.narration.token_text import describe_full_window, name_peer
+from totemviz.model.narration.token_text import name_peer
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.durability import is_safe_everywhere
 from totemviz.model.state.queries.followed_writes import is_background
@@ -95,11 +96,13 @@ def _describe_queueing(step: _Step) -> list[str]:
 
 def _describe_sending(step: _Step) -> list[str]:
     peer = name_peer(step.state, step.write.node)
-    sent = f"{step.node_label} has the token and multicasts message {step.change.seq} to all {peer}s."
+    unit = name_unit(step.state)
+    sent = f"{step.node_label} has the token and multicasts {unit} {step.change.seq} to all {peer}s."
     changes = step.state.write_tracker.find_changes_in_packet(step.node.ring_id, step.change.seq)
     effect = f"carries {len(changes)} changes" if len(changes) > 1 else _describe_operation(step.write, step.change)
-    details = describe_full_window(step.state, step.node.queue) or [f"The message {effect}."]
-    return [sent, *details]
+    if step.node.queue > 0:
+        return [sent, f"Flow control makes {format_count(step.node.queue, 'message')} wait for a later lap."]
+    return [sent, f"The {unit} {effect}."]
 
 
 def _describe_delivery(step: _Step) -> list[str]:

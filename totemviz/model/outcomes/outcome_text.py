@@ -6,14 +6,15 @@ An outcome ends a recording or an experiment.
 from collections.abc import Iterator, Sequence
 from itertools import chain, groupby
 
-from totemviz.events.actions import ActionTopic, is_repair
+from totemviz.events.actions import ActionTopic, count_test_messages, is_repair
 from totemviz.events.events import EventId, Intervened
-from totemviz.events.message_contents import Purpose
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_duration, format_seconds, join_clauses, join_with_and, pluralize
 from totemviz.model.narration.cause_text import describe_actions, describe_faults, list_causes
 from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.formatting import get_window_size
+from totemviz.model.narration.message_text import list_test_texts
 from totemviz.model.outcomes.recorded_downtime import describe_ring
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.outcomes.survival_text import describe_absent_ha, describe_qdevice_rescue
@@ -227,16 +228,22 @@ class _Outcome:
         return f"{returned}, but it isn't on any disk"
 
     def _describe_messages(self) -> Iterator[str]:
-        sent_count = sum(action.action == "send" for _, action in self._actions)
+        sent_count = sum(count_test_messages(action) for _, action in self._actions)
         if not sent_count:
             return
-        receivers = self._experiment.receivers
-        nodeids = [nodeid for nodeid in self._state.nodes if receivers.count(nodeid) >= sent_count]
+        delivered = self._experiment.delivered
+        nodeids = [nodeid for nodeid in self._state.nodes if delivered.get(nodeid, 0) >= sent_count]
         who = self._phraser.name_nodes(nodeids) if nodeids else "no node"
         if sent_count == 1:
             yield f"{who} delivered the message"
+        elif nodeids:
+            yield f"{who} delivered all {sent_count} messages{self._describe_order(nodeids, sent_count)}"
         else:
-            yield f"{who} delivered all of your messages{self._describe_order(nodeids, sent_count)}"
+            yield f"no node delivered more than {max(delivered.values(), default=0)} of the {sent_count} messages"
+        if (burst := self._experiment.burst) and burst.packets and self._experiment.is_brief:
+            fcc = f"fcc peaked at {burst.peak_fcc} of {get_window_size(self._state)} packets"
+            yield f"the burst took {format_count(burst.packets, 'packet')}"
+            yield f"{fcc}, and backlog at {burst.peak_backlog}"
 
     def _describe_order(self, nodeids: list[int], sent_count: int) -> str:
         """Return a phrase about the order of the last `sent_count` test messages, or "" if it can't be compared."""
@@ -433,6 +440,4 @@ class _Outcome:
 def _list_test_deliveries(state: ClusterState, nodeid: int) -> tuple[Message, ...]:
     """Return the multicast of each test message that a node has delivered recently, in the order of delivery."""
     messages = (item for _, item in state.deliveries.list_deliveries(nodeid) if isinstance(item, Message))
-    return tuple(
-        message for message in messages for content in message.contents if content.purpose is Purpose.TEST_MESSAGE
-    )
+    return tuple(message for message in messages for _ in list_test_texts(message.contents))

@@ -190,8 +190,8 @@ class TokenReceived(Observation, frozen=True, gc=False, tag="token_received"):
         seq: The highest sequence number that has been assigned to a message.
         aru: The "all received up to" sequence number, which a node that is missing messages lowers.
         aru_addr: The ID of the node that lowered `aru`, or 0.
-        fcc: The number of messages that were sent during the last rotation, for flow control.
-        backlog: The number of messages that are waiting in the send queues of all members.
+        fcc: The number of packets that were sent during the last rotation, for flow control.
+        backlog: The number of packets that the members had in their send queues before they last sent.
         rtr: The sequence numbers of the messages whose retransmission is requested.
         my_aru: The sequence number up to which this node has received all messages.
         freed: The number of stored messages that the node released.
@@ -241,9 +241,9 @@ class RetransmitChecked(Observation, frozen=True, gc=False, tag="retransmit_chec
 
 
 class MessagesMulticast(Observation, frozen=True, gc=False, tag="messages_multicast"):
-    """Stage 3 of a token visit (multicast): the node sent `count` new messages.
+    """Stage 3 of a token visit (multicast): the node sent `count` new packets.
 
-    The messages are numbered from `first_seq`. `queued` is the number of messages that are still waiting, or -1 if a
+    The packets are numbered from `first_seq`. `queued` is the number of packets that are still waiting, or -1 if a
     recording doesn't show it.
     """
 
@@ -265,8 +265,8 @@ class TokenPassed(Observation, frozen=True, gc=False, tag="token_passed"):
         seq: The highest sequence number that has been assigned to a message.
         aru: The "all received up to" sequence number, which a node that is missing messages lowers.
         aru_addr: The ID of the node that lowered `aru`, or 0.
-        fcc: The number of messages that were sent during the last rotation, for flow control.
-        backlog: The number of messages that are waiting in the send queues of all members.
+        fcc: The number of packets that were sent during the last rotation, for flow control.
+        backlog: The number of packets that the members had in their send queues before they last sent.
         rtr: The sequence numbers of the messages whose retransmission is requested.
         my_aru: The sequence number up to which this node has received all messages.
         successor: The ID of the node that gets the token next.
@@ -364,10 +364,14 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
 
 
 class MessageSubmitted(Observation, frozen=True, gc=False, tag="message_submitted"):
-    """A message of `length` bytes was added to a node's send queue. `number` counts from 1 since corosync started."""
+    """A message of `length` bytes was added to a node's send queue. `number` counts from 1 since corosync started.
+
+    `queued_packets` is the number of packets that the waiting messages now take, or 0 in older event files.
+    """
 
     number: int
     length: int
+    queued_packets: int = 0
 
 
 class MessageOrdered(Observation, frozen=True, gc=False, tag="message_ordered"):

@@ -94,10 +94,11 @@ class TotemStateMachine(TotemInstance):
             raise OverflowError(f"send queue has no room for {length} bytes")
         token.send_hold_cancel(self)
         self.submitted += 1
-        self.out.append(MessageSubmitted(self.submitted, length))
         # Only the token holder can send, so the message has to wait.
         queue = self.new_trans_queue if self.waiting_trans_ack else self.new_queue
         queue += self.packer.add(self.submitted, parts)
+        packets = len(self.new_queue) + len(self.new_trans_queue) + bool(self.packer.staged)
+        self.out.append(MessageSubmitted(self.submitted, length, packets))
         return self._drain_outputs()
 
     def trans_ack(self) -> None:

@@ -287,6 +287,22 @@ def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
     return repairs + [action for action in actions if not action.is_repair]
 
 
+def list_bursts(state: ClusterState, nodeid: int) -> dict[str, list[Intervention]]:
+    """Return the default burst from a node and from all running nodes, by label, or {} if the node can't send."""
+    entry = _find_entry(do.SendMessage)
+    nodes = state.sorted_nodes
+    bursts = {
+        node.info.nodeid: entry.build_intervention(node.info.nodeid, entry.default, nodes)
+        for node in nodes
+        if node.corosync_alive
+    }
+    if nodeid not in bursts:
+        return {}
+    command = f"Send {bursts[nodeid].arguments['count']} messages from"
+    from_all = {f"{command} every node": [*bursts.values()]} if len(bursts) > 1 else {}
+    return {f"{command} {state.nodes[nodeid].info.label}": [bursts[nodeid]]} | from_all
+
+
 def choose_default_node(state: ClusterState) -> int:
     """Return the ID of the first node that needs a repair, or else of the last node. There must be a node."""
     for nodeid in sorted(state.nodes):

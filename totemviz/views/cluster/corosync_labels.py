@@ -14,6 +14,7 @@ from totemviz.model.state.records.token import TokenPosition
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.units import MS
+from totemviz.views.cluster.flow_labels import format_gauge, label_queue
 from totemviz.views.cluster.queries.rings import RingGroup, RingStatus
 from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, join_labels
 from totemviz.views.cluster.stage_labels import TURN_IS_OVER, label_stages
@@ -28,7 +29,6 @@ STAGES = (
 )
 NO_QUORUM = "no quorum"
 MAX_VOTE_DOTS = 7
-_MAX_QUEUE_SQUARES = 6
 _WINDOW_GAUGE_WIDTH = 8
 MAX_LATENESS_NS = 1 * MS
 """How long an empty bar remains visible. A timer can fire slightly after its deadline."""
@@ -191,11 +191,9 @@ class CorosyncLabels:
         return NO_LABEL
 
     def _label_queue(self) -> Label:
-        count = self._node.queue
-        if count <= 0 or not self._node.corosync_alive or Layer.MESSAGES not in self._layers:
+        if self._node.queue <= 0 or not self._node.corosync_alive or Layer.MESSAGES not in self._layers:
             return NO_LABEL
-        wordings = f"send queue {'■' * min(count, _MAX_QUEUE_SQUARES)} {count}", f"■ {count} queued", f"{count} queued"
-        return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
+        return label_queue(self._node)
 
 
 def has_passed_token(state: ClusterState, nodeid: int) -> bool:
@@ -263,7 +261,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
 
 
 def count_unreported_messages(state: ClusterState, nodeids: Collection[int]) -> int:
-    """Return the number of messages that one of these nodes has sent but not yet recorded in the token."""
+    """Return the number of packets that one of these nodes has sent but not yet recorded in the token."""
     visit = state.visit
     if visit is None or visit.node not in nodeids:
         return 0
@@ -273,9 +271,9 @@ def count_unreported_messages(state: ClusterState, nodeids: Collection[int]) -> 
 def _label_window(state: ClusterState, sent_count: int) -> Label:
     size = get_window_size(state)
     used = min(size, sent_count)
-    gauge = ("█" * round(_WINDOW_GAUGE_WIDTH * used / size)).ljust(_WINDOW_GAUGE_WIDTH, "░")
+    gauge = format_gauge(used, size, _WINDOW_GAUGE_WIDTH)
     count = f"{used} of {size}"
-    wordings = f"window {gauge} {count} messages per lap", f"window {count}"
+    wordings = f"window {gauge} {count} packets per lap", f"window {count} packets", f"window {count}"
     return create_label("window", Tone.DATA, *wordings, term="window")
 
 

@@ -66,7 +66,7 @@ def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
 
 
 def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
-    """Yield a label with one square for each message that a node sent in its previous and current token visits.
+    """Yield a label with one square for each packet that a node sent in its previous and current token visits.
 
     The squares of all nodes add up to the token's flow control count (fcc).
     """
@@ -78,7 +78,7 @@ def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     total = sent_before + sent_now
     number = f"{sent_before}+{sent_now}" if sent_before and sent_now else str(total)
     squares = ("■" * sent_before, scene.get_sender_tone(node.nodeid)), ("■" * sent_now, Tone.HEAD)
-    yield _create_multicolor_label("sent", [(f"{number:>2} ", Tone.TEXT), *squares], format_count(total, "message"))
+    yield _create_multicolor_label("sent", [(f"{number:>2} ", Tone.TEXT), *squares], format_count(total, "packet"))
 
 
 def label_second_line(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:

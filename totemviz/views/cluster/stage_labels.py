@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from totemviz.events.events import UNKNOWN
 from totemviz.formatting import format_count, pluralize
+from totemviz.model.narration.flow_text import name_unit
 from totemviz.model.narration.formatting import (
     format_aru,
     format_node,
@@ -16,12 +17,15 @@ from totemviz.model.narration.formatting import (
     shorten_seq,
 )
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.queries.flow_control import find_send_limit, is_bursting
+from totemviz.model.state.records.burst import SendLimit
 from totemviz.model.state.records.node import NodeSnapshot
 from totemviz.model.state.records.token import TokenVisit
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL
+from totemviz.views.cluster.flow_labels import label_counts
 from totemviz.views.cluster.scene import Label, create_label
 from totemviz.views.drawing.node_glyphs import format_node_set, get_short_label
 from totemviz.views.drawing.palette import Tone
@@ -29,6 +33,12 @@ from totemviz.views.drawing.palette import Tone
 TURN_IS_OVER = create_label(
     "turn_over", Tone.DATA, "its turn is over: sends next lap", "sends on the next lap", "sends next lap"
 )
+_LIMIT_WORDINGS = {
+    SendLimit.VISIT: ("limit: max_messages",),
+    SendLimit.WINDOW: ("limit: window_size",),
+    SendLimit.FULL_WINDOW: ("can't send: the window was full", "window was full"),
+    SendLimit.SHARE: ("limit: its share",),
+}
 
 
 def label_stages(state: ClusterState, visit: TokenVisit, layers: Collection[Layer]) -> list[list[Label]]:
@@ -36,14 +46,14 @@ def label_stages(state: ClusterState, visit: TokenVisit, layers: Collection[Laye
     return [
         [*_label_receive(visit.received)],
         [*_label_retransmit_check(state, visit.checked)] if visit.checked else [],
-        [*_label_multicast(state, visit.node, visit.multicast)] if visit.multicast else [],
+        [*_label_multicast(state, visit, visit.multicast)] if visit.multicast else [],
         [*_label_pass(state, visit, visit.passed, layers)] if visit.passed else [],
     ]
 
 
-def _label_messages(kind: str, tone: Tone, verb: str, seqs: Sequence[int]) -> Label:
+def _label_messages(kind: str, tone: Tone, verb: str, seqs: Sequence[int], unit: str = "message") -> Label:
     numbers = format_seqs(seqs, shorten_seq)
-    return create_label(kind, tone, f"{verb} {pluralize(seqs, 'message', 'messages')} {numbers}", f"{verb} {numbers}")
+    return create_label(kind, tone, f"{verb} {pluralize(seqs, unit, f'{unit}s')} {numbers}", f"{verb} {numbers}")
 
 
 def _label_receive(token: totem.TokenReceived) -> Iterator[Label]:
@@ -60,12 +70,12 @@ def _label_receive(token: totem.TokenReceived) -> Iterator[Label]:
 
 def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked) -> Iterator[Label]:
     if check.resent:
-        yield _label_messages("resends", Tone.DATA, "resends", check.resent)
+        yield _label_messages("resends", Tone.DATA, "resends", check.resent, name_unit(state))
     if check.requested:
-        yield _label_messages("missing", Tone.PROBLEM, "requests", check.requested)
+        yield _label_messages("missing", Tone.PROBLEM, "requests", check.requested, name_unit(state))
     elif check.missing:
         seq, miss_count = check.missing[0]
-        yield _label_messages("missing", Tone.PROBLEM, "missing", [seq])
+        yield _label_messages("missing", Tone.PROBLEM, "missing", [seq], name_unit(state))
         # A node requests a message only after the message has been missing for several token visits.
         if miss_count != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules:
             laps = format_count(max(1, get_miss_count(state) - miss_count), "lap")
@@ -80,14 +90,17 @@ def _is_token_at_node(state: ClusterState, nodeid: int) -> bool:
     return position.node == nodeid and position.status in ("at", "held")
 
 
-def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.MessagesMulticast) -> Iterator[Label]:
-    if seqs := multicast.seqs:
+def _label_multicast(state: ClusterState, visit: TokenVisit, multicast: totem.MessagesMulticast) -> Iterator[Label]:
+    nodeid = visit.node
+    seqs = multicast.seqs
+    if seqs and name_unit(state) == "packet":
+        yield create_label("sends", Tone.DATA, f"sends {format_count(len(seqs), 'packet')}")
+    elif seqs:
         yield _label_messages("sends", Tone.DATA, "sends", seqs)
-        old_seq = shorten_seq(seqs[0] - 1)
-        new_seq = shorten_seq(seqs[-1])
-        yield create_label("raises_seq", Tone.TEXT, f"seq {old_seq} → {new_seq}")
-    elif multicast.queued > 0:
-        yield create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
+    if limit := _LIMIT_WORDINGS.get(find_send_limit(state, visit)):
+        yield create_label("send_limit", Tone.TEXT, *limit, term="flow control")
+    elif seqs:
+        yield create_label("raises_seq", Tone.TEXT, f"seq {shorten_seq(seqs[0] - 1)} → {shorten_seq(seqs[-1])}")
     elif state.nodes[nodeid].queue > 0 and _is_token_at_node(state, nodeid):  # It was queued too late for this visit.
         yield TURN_IS_OVER
     else:
@@ -97,6 +110,9 @@ def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.Messages
 def _label_pass(
     state: ClusterState, visit: TokenVisit, token: totem.TokenPassed, layers: Collection[Layer]
 ) -> Iterator[Label]:
+    if is_bursting(state) and Layer.STAGES in layers and token.aru_addr != visit.node:
+        yield from label_counts(state, token)
+        return
     if Layer.ARU in layers:
         aru = shorten_seq(token.aru)
         is_aru_behind = token.aru < token.seq

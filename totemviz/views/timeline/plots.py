@@ -64,10 +64,10 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
         Plot("fsync time", "fsync", series.fsync_waits, format_duration, threshold=50 * MS),
         Plot("write time", "client", series.write_waits, format_duration, threshold=1 if is_calm else 20 * MS),
         Plot("retransmits", "rtr", series.messages_resent, format_rate, threshold=3),
-        Plot("send queue", "send queue", series.queue_depth, str, threshold=50),
+        Plot("send queue", "send queue", series.queue_depth, "{} messages".format, threshold=50),
     ]
     if is_calm:
-        plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, threshold=1))
+        plots.append(Plot("packets", "multicast", series.messages_sent, format_rate, threshold=1))
     # Nodes resend the token during every stall, so plot the resends only if they compensate for packet loss.
     if any(tile.span.state is State.TOKEN_RESENT and tile.count > 1 for tile in surface.incident.tiles):
         plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, threshold=1, tone=Tone.TOKEN))

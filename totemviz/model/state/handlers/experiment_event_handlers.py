@@ -1,6 +1,6 @@
 """Detects the start and end of each experiment. This depends only on events, so a replayed run has the same outcomes.
 
-`ClusterState` calls these handlers after all others.
+`ClusterState` calls these handlers after those that update the nodes.
 """
 
 from msgspec.structs import replace
@@ -10,6 +10,7 @@ from totemviz.events.actions import ActionTopic, changes_disk_speed, get_action_
 from totemviz.events.message_contents import Purpose
 from totemviz.events.state_table import Severity, get_row
 from totemviz.events.status import State, Status
+from totemviz.model.state.queries.flow_control import is_bursting
 from totemviz.model.state.queries.followed_writes import is_from_user, list_followed_writes
 from totemviz.model.state.queries.kept_copies import find_missed_message
 from totemviz.model.state.queries.settling import QUIET_NS, SETTLING_CHECK_NS, find_next_check_ns, has_settled
@@ -124,10 +125,9 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
     message = state.deliveries.find_message(body.ring_id, body.seq)
     if message is None:
         return
-    for content in message.contents:
-        if content.purpose is Purpose.TEST_MESSAGE and content.is_complete:
-            experiment = replace(experiment, receivers=(*experiment.receivers, event.node))
-    state.experiment = experiment
+    if count := sum(content.purpose is Purpose.TEST_MESSAGE and content.is_complete for content in message.contents):
+        total = experiment.delivered.get(event.node, 0) + count
+        state.experiment = replace(experiment, delivered=experiment.delivered | {event.node: total})
 
 
 def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:
@@ -175,7 +175,7 @@ def _has_outstanding_work(state: ClusterData) -> bool:
         will_send_test_message = node.has_test_message and node.corosync_alive
         if node.state in FORMING_STATES or will_send_test_message:
             return True
-    if list_followed_writes(state, awaits_flush=True) or state.multicasts.list_lacking_nodes():
+    if is_bursting(state) or list_followed_writes(state, awaits_flush=True) or state.multicasts.list_lacking_nodes():
         return True
     if any(message.in_flight for message in state.multicasts.messages.values()):
         return True

@@ -97,12 +97,7 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record that a node has a test message to send, or that a packet is delayed or dropped.
-
-    The test message's flag is needed because a message's content is unknown until the message is sent.
-    """
-    if body.action == "send" and not body.has_no_effect:
-        state.get_or_add_node(event).has_test_message = True
+    """Record that a packet is delayed or dropped."""
     match body.action, body.arguments:
         case "delay_packet", {"sent_event": int(sent_event), "target": int(target)}:
             state.multicasts.record_delayed(sent_event, target)
@@ -114,6 +109,7 @@ def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.Messag
     """Count a new message in the node's send queue, and advance the write that it carries, if any."""
     node = state.get_or_add_node(event)
     node.queue = max(node.queue, 0) + 1
+    node.queued_packets = body.queued_packets
     state.write_tracker.record_submitted(event, body)
 
 
@@ -126,6 +122,7 @@ def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageO
     node.queue = max(node.queue - len(body.numbers), 0)
     state.write_tracker.record_ordered(event, body, node.ring_id)
     if node.ring_id is not None and node.state != RECOVERY:
+        node.queued_packets = max(node.queued_packets - 1, 0)
         is_user_write = bool(state.write_tracker.find_changes_in_packet(node.ring_id, body.seq))
         state.multicasts.add_message(event, (node.ring_id, body.seq), node.members, is_user_write)
 

@@ -7,6 +7,7 @@ from itertools import islice
 
 from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.model.state.queries.durability import is_flush_pending
+from totemviz.model.state.queries.flow_control import get_burst
 from totemviz.model.state.records.cluster_data import ClusterData
 from totemviz.model.state.records.multicasts import MessageKey
 from totemviz.model.state.records.writes import WriteProgress
@@ -29,11 +30,11 @@ def is_background(state: ClusterData, write: WriteProgress) -> bool:
 
 
 def is_from_user(state: ClusterData, key: MessageKey) -> bool:
-    """Return whether a message is a test message, or carries a write that isn't a background write."""
+    """Return whether a message carries a write that isn't a background write, or a test message outside a burst."""
     if changes := state.write_tracker.find_changes_in_packet(*key):
         return not all(is_background(state, write) for write, _ in changes)
     message = state.deliveries.find_message(*key)
-    return message is not None and has_purpose(message.contents, Purpose.TEST_MESSAGE)
+    return message is not None and not get_burst(state) and has_purpose(message.contents, Purpose.TEST_MESSAGE)
 
 
 def find_current_write(state: ClusterData) -> WriteProgress | None:

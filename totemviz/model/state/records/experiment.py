@@ -11,6 +11,7 @@ from totemviz.events.actions import ActionTopic
 from totemviz.events.events import EventId
 from totemviz.model.spans.periods import list_candidate_faults, list_periods
 from totemviz.model.spans.spans import Span, SpanLog
+from totemviz.model.state.records.burst import Burst
 
 
 class Experiment(msgspec.Struct, frozen=True):
@@ -51,8 +52,10 @@ class Experiment(msgspec.Struct, frozen=True):
     """How long the slowest successful write during the experiment took, or 0 if there was none."""
     slowest_hop_ns: int = 0
     """The longest time that the token took from one node to the next."""
-    receivers: tuple[int, ...] = ()
-    """The IDs of the nodes that have delivered a test message, with one entry for each delivery."""
+    delivered: dict[int, int] = {}
+    """The number of test messages that each node has delivered, by node ID."""
+    burst: Burst | None = None
+    """The latest burst of test messages, unless a single message has followed it."""
 
     # The end
 

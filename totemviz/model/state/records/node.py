@@ -103,10 +103,12 @@ class NodeSnapshot(msgspec.Struct):
     """The highest sequence number that the node has seen."""
     queue: int = UNKNOWN
     """The number of messages that are waiting for the token."""
+    queued_packets: int = 0
+    """The number of packets into which these messages are packed, or 0 if it is unknown."""
     has_test_message: bool = False
-    """Whether the user has requested a test message since the node last emptied its send queue."""
+    """Whether the user has requested a single test message since the node last emptied its send queue."""
     sent_last_visit: int = 0
-    """The number of messages that the node sent or resent in its last complete token visit, for flow control."""
+    """The number of packets that the node sent or resent in its last complete token visit, for flow control."""
     earlier_visit: TokenVisit | None = None
     """The node's latest token visit before `ClusterState.visit`."""
 

@@ -64,7 +64,7 @@ class TokenVisit(msgspec.Struct, gc=False):
 
     @property
     def sent_count(self) -> int:
-        """The number of messages that the node has sent or resent so far. Flow control counts both."""
+        """The number of packets that the node has sent or resent so far. Flow control counts both."""
         resent = len(self.checked.resent) if self.checked else 0
         new = self.multicast.count if self.multicast else 0
         return resent + new

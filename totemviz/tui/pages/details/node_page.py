@@ -11,6 +11,7 @@ from totemviz.events.status import Part, State
 from totemviz.formatting import format_clock_skew, format_count, format_countdown, format_duration, format_time_ago
 from totemviz.model.analysis.node_values import format_if_known
 from totemviz.model.debugger.event_search import find_last_event
+from totemviz.model.narration.flow_text import describe_queue
 from totemviz.model.narration.formatting import (
     format_node,
     format_node_state,
@@ -223,7 +224,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if node.state == DaemonState.DOWN or state.is_from_logs:
         return lines
     lines += _draw_timers(node, context)
-    lines.append(_draw_field("send queue", f"{format_if_known(node.queue)} waiting"))
+    lines.append(_draw_field("send queue", describe_queue(node)))
     return lines + _draw_messages(node, context)
 
 

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_node
-from totemviz.model.narration.message_text import list_test_texts
 from totemviz.model.narration.packet_fields import read_fields, read_token
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.queries.flow_control import count_sent_messages
 from totemviz.model.state.records.multicasts import NO_ARU
 from totemviz.model.state.records.token import TokenVisit
 from totemviz.model.steps.layers import Layer
@@ -94,12 +94,10 @@ def _explain_requests(state: ClusterState, visit: TokenVisit) -> Iterator[tuple[
 
 
 def _explain_packing(state: ClusterState, visit: TokenVisit) -> Iterator[tuple[str, str]]:
-    """Yield why `seq` has risen by less than the number of test messages that the node has sent."""
-    seqs = visit.multicast.seqs if visit.multicast else ()
-    messages = filter(None, (state.deliveries.find_message(visit.received.ring_id, seq) for seq in seqs))
-    count = sum(len(list_test_texts(message.contents)) for message in messages)
-    if count > len(seqs):
-        yield "seq", f"{count} messages are packed into {format_count(len(seqs), 'packet')}"
+    """Yield why `seq` has risen by less than the number of messages that the node has sent."""
+    count = count_sent_messages(state, visit)
+    if visit.multicast and count > visit.multicast.count:
+        yield "seq", f"{count} messages are packed into {format_count(visit.multicast.count, 'packet')}"
 
 
 def _explain_update(state: ClusterState, visit: TokenVisit, new: totem.TokenPassed) -> Iterator[tuple[str, str]]:
@@ -117,11 +115,11 @@ def _explain_update(state: ClusterState, visit: TokenVisit, new: totem.TokenPass
     if new.fcc != old.fcc:
         yield "fcc", f"{node} sent {_compare(new.fcc, old.fcc)} than last lap"
     if new.backlog != old.backlog:
-        yield "backlog", f"{node} had {_compare(new.backlog, old.backlog)} queued than last lap, before sending"
+        yield "backlog", f"{node} had {_compare(new.backlog, old.backlog)} queued than last lap"
 
 
 def _compare(new: int, old: int) -> str:
-    return f"{new - old} more" if new > old else f"{old - new} fewer"
+    return format_count(abs(new - old), "more packet" if new > old else "fewer packet")
 
 
 def _rank_rows(fields: dict[str, TokenField], lit: int) -> list[int | str]:
