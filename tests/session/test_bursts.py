@@ -111,6 +111,13 @@ def test_message_cannot_be_larger_than_pmxcfs_allows() -> None:
     assert session.find_intervention_error(do.SendMessage(node=1, size_kib=33))
 
 
+def test_burst_is_refused_if_the_saved_run_could_not_be_opened() -> None:
+    session = simulate(1)
+    burst = do.SendMessage(node=1, count=1000, size_kib=32)
+    session.intervene(burst)
+    assert session.find_intervention_error(burst)
+
+
 def test_action_without_a_count_is_one_message() -> None:
     stored = Intervened("send", arguments={"node": 1, "number": 1})
     assert describe_action(stored) == do.SendMessage(node=1).describe()

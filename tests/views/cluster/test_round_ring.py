@@ -100,7 +100,8 @@ def test_slots_queues_and_bars_match_the_daemons_under_packet_loss_and_across_a_
             packets = (*machine.new_queue, *machine.new_trans_queue, deepcopy(machine.packer).flush())
             queued = sum(len(packet.numbers) for packet in packets if packet)
             seen["queue"] += queued
-            assert int(re.sub(r"\D", "", scene.nodes[nodeid].corosync.detail.wordings[0]) or 0) == queued
+            counts = [*map(int, re.findall(r"\d+", scene.nodes[nodeid].corosync.detail.longest))]
+            assert counts == [queued, sum(map(bool, packets))][: min(queued, 2)]  # One message needs no packet count.
             if machine.state is GATHER:
                 assert slots.count("✓") == len(machine.consensus - {nodeid})
             elif machine.state is not RECOVERY:  # In recovery, the daemon counts the messages of the new ring.

@@ -237,7 +237,8 @@ class _Outcome:
         if sent_count == 1:
             yield f"{who} delivered the message"
         elif nodeids:
-            yield f"{who} delivered all {sent_count} messages{self._describe_order(nodeids, sent_count)}"
+            messages = f"all {sent_count} messages" if self._experiment.burst else "all of your messages"
+            yield f"{who} delivered {messages}{self._describe_order(nodeids, sent_count)}"
         else:
             yield f"no node delivered more than {max(delivered.values(), default=0)} of the {sent_count} messages"
         if (burst := self._experiment.burst) and burst.packets and self._experiment.is_brief:
