@@ -420,9 +420,10 @@ async def test_resent_token_shows_no_stages_of_an_earlier_visit() -> None:
 async def test_headline_counts_the_messages_in_the_send_queue() -> None:
     async with drive(open_lesson("flow-control"), (80, 24)) as user:
         await finish_phase(user)
-        [queued] = re.findall(r"send queue ■+ (\d+)", read_view(user))
+        assert "send queue 35 packets" in read_view(user), user.text
+        assert user.workspace.state.visit.multicast.queued == 35
         await user.press("left")
-        assert f"makes {queued} messages wait" in read_view(user), user.text
+        assert f"{user.workspace.state.nodes[1].queue} messages must wait" in read_view(user), user.text
 
 
 @pytest.mark.slow

@@ -298,9 +298,9 @@ def list_bursts(state: ClusterState, nodeid: int) -> dict[str, list[Intervention
     }
     if nodeid not in bursts:
         return {}
-    command = f"Send {bursts[nodeid].arguments['count']} messages from"
-    from_all = {f"{command} every node": [*bursts.values()]} if len(bursts) > 1 else {}
-    return {f"{command} {state.nodes[nodeid].info.label}": [bursts[nodeid]]} | from_all
+    command = f"Send {bursts[nodeid].arguments['count']}"
+    from_all = {f"{command} from every node": [*bursts.values()]} if len(bursts) > 1 else {}
+    return {f"{command} messages from {state.nodes[nodeid].info.label}": [bursts[nodeid]]} | from_all
 
 
 def choose_default_node(state: ClusterState) -> int:

@@ -31,13 +31,14 @@ def label_queue(node: NodeSnapshot) -> Label:
     if node.queue == 1:
         return create_label("send_queue", Tone.DATA, "send queue ■ 1", "■ 1 queued", "1 queued", term="send queue")
     length = describe_queue(node)
+    bar = "■" * max(1, min(math.ceil(node.queued_packets / _PACKETS_PER_SQUARE), _MAX_SQUARES))
     if node.queued_packets > 1:
         packets = format_count(node.queued_packets, "packet")
-        bar = "■" * min(math.ceil(node.queued_packets / _PACKETS_PER_SQUARE), _MAX_SQUARES)
-        wordings = f"queue {bar} {length}", f"queue {bar} {packets}", f"{bar} {packets}", packets
+        wordings = [f"{name} {packets}" for name in (f"send queue {bar}", f"queue {bar}", "send queue", bar)]
+        wordings.append(packets)
     else:
-        wordings = f"queue ■ {length}", length, f"queue ■ {node.queue} messages", f"{node.queue} msgs"
-    return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
+        wordings = [length, f"queue {bar} {node.queue} messages", f"{node.queue} msgs"]
+    return create_label("send_queue", Tone.DATA, f"send queue {bar} {length}", *wordings, term="send queue")
 
 
 def label_counts(state: ClusterState, token: TokenPassed) -> Iterator[Label]:
