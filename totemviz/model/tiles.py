@@ -21,7 +21,7 @@ from totemviz.events.events import EventId
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.events.wordings import NodeFormatter
-from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
+from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording, mark_too_late
 from totemviz.model.spans.causes import find_lingering_links
 from totemviz.model.spans.periods import is_ordinary_use, skip_transition
 from totemviz.model.spans.planned_stops import condense_stops
@@ -105,6 +105,11 @@ class Tile:
         return self.edge is Edge.START and self.span.is_problem
 
     @property
+    def is_too_late(self) -> bool:
+        """Whether the tile is a recovery of nodes that are going to be reset anyway."""
+        return self.edge is Edge.END and self.span.is_too_late
+
+    @property
     def time_ns(self) -> int:
         """The time of the first occurrence."""
         return self.edge.get_time_ns(self.span)
@@ -168,7 +173,8 @@ class Tile:
         names = {span.status.name for span in self.spans}
         overrides = {"name": f"{len(names)} guests"} if len(names) > 1 else {}
         subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns, **overrides) for line in templates)
-        return [subject or title, verb or _get_shortest_label(self.span)]
+        verb = verb or _get_shortest_label(self.span)
+        return [subject or title, mark_too_late(verb) if self.is_too_late else verb]
 
 
 @dataclass(eq=False)
@@ -433,7 +439,7 @@ def _is_same_step(earlier: Tile, tile: Tile) -> bool:
     """Return whether a new tile repeats an earlier one, or is the same step on another node."""
     if (earlier.edge, earlier.origin) != (tile.edge, tile.origin) or earlier.span.fact != tile.span.fact:
         return False
-    if earlier.span.is_planned != tile.span.is_planned:
+    if (earlier.span.is_planned, earlier.is_too_late) != (tile.span.is_planned, tile.is_too_late):
         return False
     return _is_simultaneous(earlier, tile) or tile.subjects <= earlier.subjects
 

@@ -69,10 +69,11 @@ def _describe_time_of_change(step: Step, state: ClusterState) -> str:
         return ""
     times_ns = [get_change_ns(span, step.kind) for span in step.spans]
     first_ns = min(times_ns)
-    if max(times_ns) - first_ns > MAX_UNDATED_NS:
-        return f"starting at {format_clock(state, first_ns)}, "
     if step.moment.time_ns - first_ns > MAX_UNDATED_NS:
-        return f"at {format_clock(state, first_ns)}, "
+        is_spread = max(times_ns) - first_ns > MAX_UNDATED_NS
+        # The clause for an ongoing state is in the present tense, so a bare "at" would contradict the clock.
+        is_ongoing = step.spans[0].row.after and step.spans[0].end_ns is None
+        return f"{'starting at' if is_spread or is_ongoing else 'at'} {format_clock(state, first_ns)}, "
     return f"{format_duration(step.waited_ns)} later, " if step.waited_ns >= SECOND else ""
 
 
@@ -105,7 +106,7 @@ def _explain_action(step: Step, state: ClusterState, phraser: Phraser) -> list[s
     actions = [span.intervention for span in step.spans if span.intervention]
     if actions and all(action.no_effect_reason for action in actions):
         return [f"This has no immediate effect: {actions[0].no_effect_reason}."]
-    sentences = []
+    sentences = phraser.describe_pending_resets(state.spans, (span.host for span in step.effects if span.is_too_late))
     if actions and (caution := describe_caution(actions[0])):
         sentences.append(caution)
     if cut_off := [span for span in select_spans(step.effects, State.QNETD_UNREACHABLE) if not span.has_recovered]:

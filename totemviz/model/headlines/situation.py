@@ -54,7 +54,8 @@ class Situation:
         return sentences or self._describe_activity() or self._describe_outcome() or self._describe_ring()
 
     def _can_mention(self, span: Span) -> bool:
-        return span.status.part in self._focus.parts
+        # Without the expired watchdog, a node that is about to be reset would seem to have recovered.
+        return span.status.part in self._focus.parts or span.state is State.WATCHDOG_EXPIRED
 
     def _describe_refusal(self) -> list[str]:
         """Describe a request that has just failed, because the user is waiting for that answer."""

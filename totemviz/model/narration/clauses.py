@@ -5,7 +5,7 @@ The wordings come from a span's `row`, which is the state's entry in `events/sta
 
 import re
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Self
 
@@ -14,13 +14,15 @@ from totemviz.events.wordings import remove_note
 from totemviz.model.narration.formatting import add_notes, format_sentence, name_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.spans.periods import collect_nodes
-from totemviz.model.spans.spans import Span
+from totemviz.model.spans.spans import Span, SpanLog
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.node import NodeSnapshot
 from totemviz.units import SECOND
 
 SLOW_SHUTDOWN_NS = 45 * SECOND
 """After a shutdown has lasted this long, its description names the daemon that it is waiting for."""
+
+_TOO_LATE = "too late to prevent the reset[ of {who}]"
 
 
 @dataclass(frozen=True)
@@ -84,7 +86,17 @@ class Phraser:
 
     def describe_end(self, group: Sequence[Span]) -> str:
         """Return a clause for the recovery from a state that has an `end_text`, such as `pmxcfs on C resumes`."""
-        return self._fill_clause(group[0].row.end_text, group)
+        clause = self._fill_clause(group[0].row.end_text, group)
+        late = [span for span in group if span.is_too_late]
+        if not late:
+            return clause
+        wording = "too late to prevent the reset" if len(late) == len(group) else _TOO_LATE
+        return f"{clause}, but {self.fill(wording, late)}"
+
+    def describe_pending_resets(self, log: SpanLog, nodeids: Iterable[int]) -> list[str]:
+        """Return the sentence that must follow good news about these nodes if any of them is about to be reset."""
+        resets = log.list_pending_resets(nodeids, self.now_ns)
+        return [f"This is {self.fill(_TOO_LATE, resets)}."] if resets else []
 
     def describe_fully(self, group: Sequence[Span]) -> str:
         """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""

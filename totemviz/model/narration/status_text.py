@@ -19,6 +19,8 @@ from totemviz.units import MS
 SAME_TIME_NS = 100 * MS
 """Times that differ by less than this are treated as equal, because the display resolution is 0.1 s."""
 
+TOO_LATE = "too late"
+
 
 def fill_wording(
     wording: str, spans: Sequence[Span], format_nodes: NodeFormatter, now_ns: int, **overrides: str
@@ -62,6 +64,11 @@ def list_labels(span: Span, format_nodes: NodeFormatter, now_ns: int) -> list[st
         wordings = load_table().parts[span.status.part].healthy_labels
     labels = (fill_wording(wording, [span], format_nodes, now_ns) for wording in wordings)
     return [label for label in labels if label]
+
+
+def mark_too_late(text: str) -> str:
+    """Return a short text about a recovery with the note that the node is going to be reset anyway."""
+    return f"{text}, {TOO_LATE}" if text else ""
 
 
 def format_time_left(spans: Sequence[Span], now_ns: int, at_least: str = "≥") -> str:

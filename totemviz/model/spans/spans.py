@@ -29,6 +29,7 @@ from totemviz.events.state_table import (
 )
 from totemviz.events.status import Part, State, Status
 from totemviz.model.copying import copy_with_fields
+from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.units import MS, SECOND
 
 type PartKey = tuple[int, Part, str]
@@ -48,6 +49,9 @@ The start and the end of an outage can each add a delay of one HA round (10 s).
 
 FLEETING_REMOVAL_NS = 250 * MS
 """A node that rejoins within this time was only missing from an intermediate membership."""
+
+MAX_RESET_DELAY_NS = (RESET_AFTER_EXPIRY_S + 1) * SECOND
+"""If a log shows no reset this long after a watchdog has expired, the reset has failed."""
 
 
 class Span(msgspec.Struct, frozen=True, gc=False):
@@ -71,6 +75,8 @@ class Span(msgspec.Struct, frozen=True, gc=False):
         ended_by: The IDs of the spans that led to the end, such as a repair.
         was_interrupted: Whether the span ended only because its node's corosync was stopped on request.
         earlier_margin_ns: The least time that was left when a report postponed the deadline, or None.
+        pending_reset: The ID of the expired watchdog's span, if the node's reset was pending when this span began.
+        is_too_late: Whether the part has recovered while the node's reset was pending.
     """
 
     id: EventId
@@ -90,6 +96,8 @@ class Span(msgspec.Struct, frozen=True, gc=False):
     ended_by: tuple[EventId, ...] = ()
     was_interrupted: bool = False
     earlier_margin_ns: int | None = None
+    pending_reset: EventId | None = None
+    is_too_late: bool = False
 
     @property
     def state(self) -> State:
@@ -100,6 +108,11 @@ class Span(msgspec.Struct, frozen=True, gc=False):
     def key(self) -> PartKey:
         """The part that is in this state."""
         return self.node, self.status.part, self.status.name
+
+    @property
+    def host(self) -> int:
+        """The ID of the node that the span is about. For a guest, that is the node on which it runs or last ran."""
+        return self.status.peers[0] if self.status.part is Part.GUEST and self.status.peers else self.node
 
     @property
     def row(self) -> StateRow:
@@ -284,6 +297,12 @@ class SpanLog:
         notable = [span for span in spans if span.is_notable(now_ns)]
         return sorted(notable, key=lambda span: (span.rank, span.id))
 
+    def list_pending_resets(self, nodeids: Iterable[int], now_ns: int) -> list[Span]:
+        """Return the spans of the expired watchdogs that are certain to reset one of these nodes after `now_ns`."""
+        watchdogs = (self.get_current(nodeid, Part.WATCHDOG) for nodeid in sorted(set(nodeids)))
+        expired = (span for span in watchdogs if span is not None and span.state is State.WATCHDOG_EXPIRED)
+        return [span for span in expired if span.status.deadline_ns or now_ns - span.start_ns <= MAX_RESET_DELAY_NS]
+
     def list_simultaneous_actions(self, action: Span) -> list[Span]:
         """Return `action` and any simultaneous actions of the same kind on other nodes, as in a power outage."""
         same_kind = (other for other in self._list_actions() if other.status.name == action.status.name)
@@ -346,6 +365,8 @@ class SpanLog:
         if span.row.is_moment:
             self._add(replace(span, end_ns=span.start_ns))
             return
+        if resets := self.list_pending_resets([span.host], span.start_ns):
+            span = replace(span, pending_reset=resets[0].id)
         previous = self.get_current(*span.key)
         if previous is not None:
             if _is_continuation(previous.status, span.status):
@@ -384,6 +405,7 @@ class SpanLog:
             next_detail=successor.status.detail,
             ended_by=_list_ids(ended_by),
             was_interrupted=is_stopped and successor.state is State.INACTIVE and not span.is_planned,
+            is_too_late=successor.state is State.OK and successor.pending_reset is not None,
         )
 
     def _attach_causes(self, span: Span) -> Span:

@@ -37,7 +37,8 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
     if role is SyncRole.UPDATED:
         latest = sync.versions[sync.leader].version
         text = f"{announced} → {latest}"
-    label = _create_version_label(text, _TONES.get(role, Tone.DIM))
+    is_too_late = role is SyncRole.UPDATED and state.spans.list_pending_resets([nodeid], now_ns)
+    label = _create_version_label(text, Tone.DIM if is_too_late else _TONES.get(role, Tone.DIM))
     return label._replace(wordings=(*label.wordings, f"v{latest}"), solid=role is SyncRole.LEADER)
 
 

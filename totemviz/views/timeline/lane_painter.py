@@ -10,7 +10,7 @@ from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import format_guest
 from totemviz.model.narration.glossary import GLOSSARY
-from totemviz.model.narration.status_text import format_time_left, list_labels
+from totemviz.model.narration.status_text import TOO_LATE, format_time_left, list_labels, mark_too_late
 from totemviz.model.spans.spans import Span
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -45,9 +45,10 @@ def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
     for segment in lane.segments:
         is_before_startup = segment.span.is_neutral and segment is lane.segments[0]
         if segment.span.state is State.OK:
-            for columns in _split_at_cursor(surface, segment.columns):
-                color = surface.shade(Tone.SUCCESS, _HEALTHY_LINE_SHARE, columns.start)
-                surface.put(columns.start, y, "─" * len(columns), color)
+            for tone, part in _split_at_reset(surface, segment):
+                for columns in _split_at_cursor(surface, part):
+                    color = surface.shade(tone, _HEALTHY_LINE_SHARE, columns.start)
+                    surface.put(columns.start, y, "─" * len(columns), color)
         elif not is_before_startup:
             _draw_bar(surface, y, segment)
 
@@ -61,6 +62,16 @@ def _get_title(lane: Lane) -> str:
 def _split_at_cursor(surface: RunCanvas, columns: range) -> tuple[range, range]:
     count = max(0, surface.cursor_column + 1 - columns.start)
     return columns[:count], columns[count:]
+
+
+def _split_at_reset(surface: RunCanvas, segment: Segment) -> list[tuple[Tone, range]]:
+    """Return the colors of a healthy segment. If it began while the node's reset was pending, it is gray until then."""
+    span, columns = segment
+    if span.pending_reset is None:
+        return [(Tone.SUCCESS, columns)]
+    reset_ns = surface.history.spans[span.pending_reset].end_ns
+    count = len(columns) if reset_ns is None else max(0, surface.to_column(reset_ns) + 1 - columns.start)
+    return [(Tone.DIM, columns[:count]), (Tone.SUCCESS, columns[count:])]
 
 
 def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
@@ -88,7 +99,7 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
     unlabeled = []
     labeled_states: set[State] = set()
     for segment in lane.problems:
-        color = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
+        color: Paint = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
         was_drawn = _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), color)
         if was_drawn:
             labeled_states.add(segment.span.state)
@@ -106,11 +117,14 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
 
     for segment in lane.segments:
         if segment.span.state is State.OK:
-            healthy_color = surface.shade(Tone.SUCCESS, _HEALTHY_LABEL_SHARE, segment.columns.start)
             # A label that points to a bar ends with a line segment, which must remain to separate the two labels.
             start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
             rest = segment._replace(columns=range(start, segment.columns.stop))
-            _label_inside(surface, y, rest, _list_labels(surface, lane, segment.span), healthy_color)
+            labels = _list_labels(surface, lane, segment.span)
+            for tone, columns in _split_at_reset(surface, rest):
+                wordings = labels if tone is Tone.SUCCESS else [*map(mark_too_late, labels), TOO_LATE]
+                color = surface.shade(tone, _HEALTHY_LABEL_SHARE, columns.start)
+                _label_inside(surface, y, rest._replace(columns=columns), wordings, color)
     if lane.problems:
         _draw_timer(surface, y, lane, lane.problems[-1].span)
 

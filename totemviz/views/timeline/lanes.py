@@ -169,4 +169,4 @@ def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:
 def _get_bar_identity(log: SpanLog, span: Span) -> object:
     """Return a key that is equal for spans that can share a bar: what happened, what followed, and the root causes."""
     root_causes = {log[root_id].fact for root_id in span.roots}
-    return span.fact, span.status.detail, span.next_state, root_causes
+    return span.fact, span.status.detail, span.next_state, span.is_too_late, root_causes

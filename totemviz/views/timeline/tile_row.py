@@ -68,6 +68,8 @@ class _Arrow(NamedTuple):
 
 def choose_tile_tone(tile: Tile) -> Tone:
     """Return the color of a tile."""
+    if tile.is_too_late:
+        return Tone.DIM
     return Tone.SUCCESS if tile.edge is Edge.END else choose_tone(tile.span)
 
 

@@ -15,7 +15,7 @@ from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes
-from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.narration.status_text import fill_wording, mark_too_late
 from totemviz.model.spans.periods import (
     collect_nodes,
     collect_roots,
@@ -78,6 +78,9 @@ def list_trail(
         return []
     trail = _Trail(state, now_ns)
     cascade_step = next(filter(_has_entry, islice(cascade_steps, _MAX_SEARCHED_STEPS)), None)
+    if step is None or step.kind in (StepKind.MEMBERSHIP, StepKind.SYNC):
+        if resets := trail.trace_pending_resets(state.nodes):  # The usual trail would suggest that all is well again.
+            return resets
     if step is None:
         return trail.trace_latest_change(cascade_step) or trail.trace_resync(focus) or trail.trace_write(focus)
     if step.is_cascade_step:
@@ -149,8 +152,12 @@ class _Change(NamedTuple):
         return row.end_text if self.is_end else row.text
 
     @property
+    def is_too_late(self) -> bool:
+        return self.is_end and all(span.is_too_late for span in self.spans)
+
+    @property
     def severity(self) -> Severity:
-        if self.is_end:
+        if self.is_end and not self.is_too_late:
             return Severity.HEALTHY
         return Severity.INFO if self.spans[0].has_recovered else self.spans[0].row.severity
 
@@ -169,7 +176,17 @@ class _Trail:
     def trace_step(self, step: Step | None) -> list[Crumb]:
         if step is None or step.spans[0].id not in self._spans:
             return []
-        return self._trace(_Change(self._spans.refresh(step.spans), is_end=step.kind is StepKind.ENDS))
+        change = _Change(self._spans.refresh(step.spans), is_end=step.kind is StepKind.ENDS)
+        late = [span for span in (step.spans if change.is_end else step.effects) if span.is_too_late]
+        if not late:
+            return self._trace(change)
+        resets = self.trace_pending_resets(self._spans[span.end_id or span.id].host for span in late)
+        return [*resets, self._describe(_Change(late, is_end=True))]
+
+    def trace_pending_resets(self, nodeids: Iterable[int]) -> list[Crumb]:
+        """Return the chain that has led to the expiry of the watchdogs that are about to reset these nodes."""
+        resets = self._spans.list_pending_resets(nodeids, self._now_ns)
+        return self._trace(_Change(resets)) if resets else []
 
     def trace_latest_change(self, latest_step: Step | None) -> list[Crumb]:
         """Return the trail between two steps, where the newest problem might not have had a step yet."""
@@ -271,7 +288,8 @@ class _Trail:
             return _Change(_select_last_fact(repairs))
         recovered = [cause for span in change.spans for cause in _select_last_fact(self._list_recovered_causes(span))]
         shared = self._find_shared_recovery(recovered)
-        return _Change(shared, is_end=True) if shared else _Change(change.spans)
+        in_time = [span for span in shared if not span.is_too_late]
+        return _Change(in_time or shared, is_end=True) if shared else _Change(change.spans)
 
     def _find_shared_recovery(self, recovered: list[Span]) -> list[Span]:
         """Follow recoveries back until they have the same state. Return [] if they never do."""
@@ -329,6 +347,9 @@ class _Trail:
         if span.is_inferred:
             text = _mark_as_inferred(text)
             short_text = _mark_as_inferred(short_text)
+        if change.is_too_late:
+            text = mark_too_late(text)
+            short_text = mark_too_late(short_text)
         return Crumb(text, change.severity, short_text, state=state)
 
     def _describe_action(self, spans: Sequence[Span]) -> str:
