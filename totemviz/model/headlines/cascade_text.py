@@ -19,6 +19,7 @@ from totemviz.model.spans.periods import collect_nodes, select_spans
 from totemviz.model.spans.planned_stops import select_broadest
 from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.records.node import FORMING_STATES
 from totemviz.model.steps.step import Step, StepKind, get_change_ns
 from totemviz.units import MS, SECOND
 
@@ -51,6 +52,14 @@ def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> 
         if spans[0].status.is_requested:
             details = [*_describe_rest_of_stop(step, state, phraser), *details]
     return [_describe_time_of_change(step, state) + clause, *filter(None, details)]
+
+
+def list_reunited_nodes(step: Step, state: ClusterState) -> tuple[int, ...]:
+    """Return the nodes that a protocol stage brings together in a membership or a resync, if any."""
+    if step.kind not in (StepKind.MEMBERSHIP, StepKind.SYNC) or state.last_event is None:
+        return ()
+    node = state.nodes[state.last_event.node]
+    return node.members if node.state not in FORMING_STATES and len(node.members) > 1 else ()
 
 
 def _describe_rest_of_stop(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:

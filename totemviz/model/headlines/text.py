@@ -9,7 +9,7 @@ from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.formatting import format_count, format_duration, pluralize
 from totemviz.model.headlines import recorded_text
-from totemviz.model.headlines.cascade_text import describe_cascade_step
+from totemviz.model.headlines.cascade_text import describe_cascade_step, list_reunited_nodes
 from totemviz.model.headlines.situation import Situation
 from totemviz.model.narration import membership_text, token_text, write_text
 from totemviz.model.narration.clauses import Phraser
@@ -77,6 +77,7 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
         if not sentences:
             return []
         main, *details = sentences
+        details[:0] = phraser.describe_pending_resets(state.spans, list_reunited_nodes(step, state))
         if step.hides_repeats:
             details.insert(0, recorded_text.RECURRING_MEMBERSHIP)
         if step.skipped_laps and not focus.follows_writes:  # Pictures that follow writes don't show laps.

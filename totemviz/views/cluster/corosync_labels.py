@@ -310,7 +310,8 @@ def _label_votes(state: ClusterState, ring: RingGroup) -> Label:
         return NO_LABEL
     node = reporting[0]
     word = "quorate" if node.quorate else NO_QUORUM
-    tone = Tone.SUCCESS if node.quorate else Tone.PROBLEM
+    quorate_tone = Tone.TEXT if state.spans.list_pending_resets(ring.nodeids, state.time_ns) else Tone.SUCCESS
+    tone = quorate_tone if node.quorate else Tone.PROBLEM
     if node.votes == UNKNOWN:
         span = state.spans.get_current(node.info.nodeid, Part.QUORUM)
         return create_label("votes", tone, f"≈ {word}" if span and span.is_inferred else word, term="quorum")
