@@ -19,7 +19,8 @@ _PLACEHOLDER_NAMES = frozenset(
         "duration",
         "margin",
         "minimum",
-        "others",
+        "separation",
+        "separated",
         "awaited",
     }
 )

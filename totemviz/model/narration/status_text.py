@@ -43,7 +43,8 @@ def fill_wording(
         "who": lambda: format_nodes(nodes) if nodes else "",
         "peers": lambda: format_nodes(peers) if peers else "",
         "next_peers": lambda: format_nodes(next_peers) if next_peers else "",
-        "others": lambda: _format_others(spans, format_nodes),
+        "separation": lambda: _format_separation(spans, format_nodes),
+        "separated": lambda: "split up" if any(_compare_sides(spans)) else "separated",
         "links": lambda: _format_links(spans, format_nodes),
         "name": lambda: _format_names(names, are_guests=not nodes),
         "detail": lambda: _get_common_detail(details),
@@ -57,12 +58,16 @@ def fill_wording(
     return fill(wording, used | overrides, is_plural=len(nodes or names) > 1)
 
 
-def list_labels(span: Span, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
-    """Return the labels of a span, from the longest to the shortest. An inactive or unknown part has none."""
+def list_labels(span: Span, format_nodes: NodeFormatter, now_ns: int, alike: Sequence[Span] = ()) -> list[str]:
+    """Return the labels of a span, from the longest to the shortest. An inactive or unknown part has none.
+
+    `alike` has the spans of other nodes or guests that share the labels. Their peers differ, so they aren't named.
+    """
     wordings = span.row.labels
     if span.state is State.OK:
         wordings = load_table().parts[span.status.part].healthy_labels
-    labels = (fill_wording(wording, [span], format_nodes, now_ns) for wording in wordings)
+    overrides = {"peers": ""} if alike else {}
+    labels = (fill_wording(wording, [span, *alike], format_nodes, now_ns, **overrides) for wording in wordings)
     return [label for label in labels if label]
 
 
@@ -94,12 +99,19 @@ def _get_common_detail(details: set[str]) -> str:
     return next(iter(details)) if len(details) == 1 else ""
 
 
-def _format_others(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
-    peer_groups = {span.status.peers for span in spans}
-    if len(peer_groups) == 1 and spans[0].status.peers:
-        return format_nodes(sorted(spans[0].status.peers))
-    is_mutual = peer_groups == {(span.node,) for span in spans}
-    return "each other" if is_mutual else "other nodes"
+def _compare_sides(spans: Sequence[Span]) -> list[bool]:
+    """Return a flag for each pair of separated nodes that is true if the two are in different partitions."""
+    peers = {span.node: span.status.peers for span in spans}
+    return [one in peers[other] or other in peers[one] for one, other in combinations(peers, 2)]
+
+
+def _format_separation(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
+    """Describe separated nodes. Several peers aren't named, because they might not be able to reach each other."""
+    are_apart = _compare_sides(spans)
+    if any(are_apart):
+        return "separated from each other" if all(are_apart) else "in different partitions"
+    peers = {peer for span in spans for peer in span.status.peers}
+    return f"separated from {format_nodes(peers) if len(peers) == 1 else 'other nodes'}"
 
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:

@@ -50,7 +50,7 @@ def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
                     color = surface.shade(tone, _HEALTHY_LINE_SHARE, columns.start)
                     surface.put(columns.start, y, "─" * len(columns), color)
         elif not is_before_startup:
-            _draw_bar(surface, y, segment)
+            _draw_bar(surface, y, lane, segment)
 
 
 def _get_title(lane: Lane) -> str:
@@ -74,7 +74,7 @@ def _split_at_reset(surface: RunCanvas, segment: Segment) -> list[tuple[Tone, ra
     return [(Tone.DIM, columns[:count]), (Tone.SUCCESS, columns[count:])]
 
 
-def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
+def _draw_bar(surface: RunCanvas, y: int, lane: Lane, segment: Segment) -> None:
     span, columns = segment
     tone = Tone.DIM
     share, character = _BAR_STYLES.get(span.row.severity, _GRAY_STYLE)
@@ -89,7 +89,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     is_problem_start_visible = not span.is_neutral and span.start_ns >= surface.start_ns
     if is_problem_start_visible and not surface.canvas.flat:
         surface.put(columns.start, y, "▏", surface.shade(tone, 1, columns.start))
-    label, *_ = list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns) or [span.state]
+    label, *_ = _list_labels(surface, lane, span) or [span.state]
     tooltip = f"{label} (began at {surface.format_time(span.start_ns)})\n{span.row.meaning}"
     surface.canvas.hotspots.append(Hotspot(Region(surface.left + columns.start, y, len(columns), 1), tooltip=tooltip))
 
@@ -130,10 +130,11 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
 
 
 def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
-    if len(lane.keys) > 1:  # The nodes that share the row have different peers.
+    if lane.twins and span.is_neutral:  # The guests that share the row run on different nodes.
         span = replace(span, status=replace(span.status, peers=()))
     mark = "≈ " if span.is_inferred and not span.is_neutral else ""
-    labels = [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
+    wordings = list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns, lane.list_alike(span))
+    labels = [mark + wording for wording in wordings]
     time_left = _format_time_left(surface, lane, span)
     if time_left and len(_find_timer_columns(surface, span)) < _MIN_TIMER_COLUMNS:
         return [*(f"{label}: {time_left} left" for label in labels), *labels]
@@ -174,8 +175,7 @@ def _format_time_left(surface: RunCanvas, lane: Lane, span: Span) -> str:
     has_running_timer = span.end_ns is None and span.row.timer
     if not has_running_timer or surface.cursor_ns < surface.history.end_ns:
         return ""
-    spans = [segment.span for segment in lane.last_problems]
-    spans.sort(key=lambda problem: problem.status.deadline_ns or 0)
+    spans = sorted([span, *lane.list_alike(span)], key=lambda problem: problem.status.deadline_ns or 0)
     earliest = format_time_left(spans, surface.cursor_ns)
     latest = format_time_left([spans[-1]], surface.cursor_ns)
     return earliest if earliest == latest else f"{earliest} to {latest}"

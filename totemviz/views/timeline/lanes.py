@@ -42,13 +42,13 @@ class Segment(NamedTuple):
 class Lane:
     """A row that shows the states of a part or a guest. Several nodes or guests can share a row.
 
-    `segments` describes the first entry in `keys`. `last_problems` holds the last problem for each key, because the
-    timers can differ between keys.
+    `segments` describes the first entry in `keys`. `twins` has the lanes of the other keys, whose problems match
+    these one for one, but can have other peers and timers.
     """
 
     keys: list[LaneKey]
     segments: list[Segment]
-    last_problems: list[Segment] = field(default_factory=list)
+    twins: list[Lane] = field(default_factory=list)
 
     @property
     def part(self) -> Part:
@@ -64,6 +64,11 @@ class Lane:
     def problems(self) -> list[Segment]:
         """The segments that are drawn as bars."""
         return [segment for segment in self.segments if not segment.span.is_neutral]
+
+    def list_alike(self, span: Span) -> list[Span]:
+        """Return the spans of the other keys that share the bar of `span`."""
+        bars = zip(self.problems, *(twin.problems for twin in self.twins), strict=True)
+        return next(([other.span for other in others] for first, *others in bars if first.span is span), [])
 
 
 def get_lane_key(span: Span) -> LaneKey:
@@ -93,13 +98,12 @@ def list_lanes(surface: RunCanvas, *, has_token_plot: bool) -> list[Lane]:
     lanes: list[Lane] = []
     for key in keys:
         lane = Lane([key], _list_segments(surface, spans[key]))
-        lane.last_problems = lane.problems[-1:]
         twin = next((other for other in lanes if _look_alike(surface.history.spans, lane, other)), None)
         if twin is None:
             lanes.append(lane)
         else:
             twin.keys.append(key)
-            twin.last_problems += lane.last_problems
+            twin.twins.append(lane)
     return lanes
 
 
@@ -169,4 +173,5 @@ def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:
 def _get_bar_identity(log: SpanLog, span: Span) -> object:
     """Return a key that is equal for spans that can share a bar: what happened, what followed, and the root causes."""
     root_causes = {log[root_id].fact for root_id in span.roots}
-    return span.fact, span.status.detail, span.next_state, span.is_too_late, root_causes
+    side = span.status.peers if span.state is State.CUT else ()  # A shared bar would look like one side of the cut.
+    return span.fact, span.status.detail, side, span.next_state, span.is_too_late, root_causes

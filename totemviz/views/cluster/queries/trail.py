@@ -49,7 +49,7 @@ class Crumb(NamedTuple):
         text: A few words, such as `C pmxcfs blocked`.
         severity: `FAULT` or `WARNING` for a problem, `HEALTHY` for a recovery or a success, and otherwise `INFO`.
         short_text: The text without the nodes' names if the previous entry names the same nodes, or "".
-        other_root: The text for a second fault that joins the chain at this entry, or "".
+        other_root: The text for the other faults that join the chain at this entry, or "".
         state: The state that begins with this entry, or None for an action, a recovery, or a stage.
         is_likely: Whether the entry is only a likely cause of the next one, because there are several faults.
     """
@@ -317,7 +317,7 @@ class _Trail:
         return [cause for _, cause in links]
 
     def _describe_other_root(self, cause: _Change, effect: _Change) -> str:
-        """Return the text for a second fault that has contributed to an effect, or ""."""
+        """Return the text for the other faults that have contributed to an effect, or ""."""
         if cause.is_end or effect.is_end:
             return ""
         shown_roots = collect_roots(cause.spans)
@@ -325,18 +325,16 @@ class _Trail:
         if not others:
             return ""
         texts = [self._describe(_Change([self._spans[root]])).text for root in shown_roots]
-        other = self._describe(_Change(others[-1:])).text
-        return "" if other in texts else other
+        other_texts = dict.fromkeys(self._describe(_Change([other])).text for other in others)
+        return " + ".join(text for text in other_texts if text and text not in texts)
 
     def _describe(self, change: _Change, previous: Sequence[Span] = ()) -> Crumb:
         """Return the entry for a change. `previous` contains the spans of the previous entry."""
         span = change.spans[0]
         if span.intervention is not None:
             is_fault = any(span.id in problem.roots for problem in self._spans.list_problems(self._now_ns))
-            return Crumb(
-                self._describe_action(self._spans.list_simultaneous_actions(span)),
-                Severity.WARNING if is_fault else Severity.INFO,
-            )
+            texts = (self._describe_action(self._spans.list_simultaneous_actions(each)) for each in change.spans)
+            return Crumb(" + ".join(dict.fromkeys(texts)), Severity.WARNING if is_fault else Severity.INFO)
         wording = span.row.recurring_label if self._recurs(change) else change.wording
         fill = partial(fill_wording, wording, change.spans, self._name_nodes, self._now_ns, duration="")
         text = fill()
