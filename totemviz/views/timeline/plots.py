@@ -198,7 +198,9 @@ class TokenPlot:
 
     def _label_calm_period(self) -> None:
         is_calm = (tone is Tone.SUCCESS and wait > 0 for tone, wait in zip(self._tones, self._waits_ns, strict=True))
-        periods = [columns for calm, columns in group_columns(is_calm) if calm]
+        split = self._surface.collect_columns(State.SEPARATED)  # Each partition has a token of its own.
+        has_one_token = (calm and column not in split for column, calm in enumerate(is_calm))
+        periods = [columns for applies, columns in group_columns(has_one_token) if applies]
         if not periods:
             return
         columns = max(periods, key=len)

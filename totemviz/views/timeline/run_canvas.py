@@ -8,6 +8,7 @@ from itertools import groupby
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration
+from totemviz.model.spans.periods import select_spans
 from totemviz.model.spans.spans import Span
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
@@ -89,6 +90,12 @@ class RunCanvas:
     def to_column(self, time_ns: int) -> int:
         """Return the column of a time, which is negative or at least `axis.width` if the time isn't visible."""
         return self.axis.to_column(time_ns - self.run.origin_ns)
+
+    def collect_columns(self, state: State) -> set[int]:
+        """Return the columns in which any part is in a state."""
+        spans = select_spans(self.history.spans, state)
+        ranges = ((self.to_column(span.start_ns), self.to_column(span.end_ns or self.end_ns)) for span in spans)
+        return {column for first, last in ranges for column in range(max(0, first), min(last + 1, self.axis.width))}
 
     def format_time(self, time_ns: int, spread_ns: int = 0) -> str:
         """Format a time as the axis does, such as `5.0 s` or `03:04:05`. With `spread_ns`, format a range."""
