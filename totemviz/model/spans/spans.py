@@ -8,7 +8,7 @@ An intervention is stored as a span with no duration. Every description of a fau
 spans, for simulations and recordings alike.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -302,6 +302,11 @@ class SpanLog:
         watchdogs = (self.get_current(nodeid, Part.WATCHDOG) for nodeid in sorted(set(nodeids)))
         expired = (span for span in watchdogs if span is not None and span.state is State.WATCHDOG_EXPIRED)
         return [span for span in expired if span.status.deadline_ns or now_ns - span.start_ns <= MAX_RESET_DELAY_NS]
+
+    def mark_too_late(self, spans: Sequence[Span], now_ns: int) -> tuple[Span, ...]:
+        """Return `spans` as they are shown at `now_ns`, when even a recovery before the expiry is of no use."""
+        nodeids = {reset.node for reset in self.list_pending_resets((span.node for span in spans), now_ns)}
+        return tuple(replace(each, is_too_late=each.has_recovered) if each.node in nodeids else each for each in spans)
 
     def list_simultaneous_actions(self, action: Span) -> list[Span]:
         """Return `action` and any simultaneous actions of the same kind on other nodes, as in a power outage."""

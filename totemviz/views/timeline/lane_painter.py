@@ -99,7 +99,7 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
     unlabeled = []
     labeled_states: set[State] = set()
     for segment in lane.problems:
-        color: Paint = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
+        color = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
         was_drawn = _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), color)
         if was_drawn:
             labeled_states.add(segment.span.state)
@@ -123,8 +123,8 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
             labels = _list_labels(surface, lane, segment.span)
             for tone, columns in _split_at_reset(surface, rest):
                 wordings = labels if tone is Tone.SUCCESS else [*map(mark_too_late, labels), TOO_LATE]
-                color = surface.shade(tone, _HEALTHY_LABEL_SHARE, columns.start)
-                _label_inside(surface, y, rest._replace(columns=columns), wordings, color)
+                healthy_color = surface.shade(tone, _HEALTHY_LABEL_SHARE, columns.start)
+                _label_inside(surface, y, rest._replace(columns=columns), wordings, healthy_color)
     if lane.problems:
         _draw_timer(surface, y, lane, lane.problems[-1].span)
 

@@ -78,9 +78,9 @@ def list_trail(
         return []
     trail = _Trail(state, now_ns)
     cascade_step = next(filter(_has_entry, islice(cascade_steps, _MAX_SEARCHED_STEPS)), None)
-    if step is None or step.kind in (StepKind.MEMBERSHIP, StepKind.SYNC):
-        if resets := trail.trace_pending_resets(state.nodes):  # The usual trail would suggest that all is well again.
-            return resets
+    can_look_like_recovery = step is None or step.kind in (StepKind.MEMBERSHIP, StepKind.SYNC)
+    if can_look_like_recovery and (resets := trail.trace_pending_resets(state.nodes)):
+        return resets
     if step is None:
         return trail.trace_latest_change(cascade_step) or trail.trace_resync(focus) or trail.trace_write(focus)
     if step.is_cascade_step:
@@ -287,7 +287,7 @@ class _Trail:
         if repairs := [self._spans[repair] for span in change.spans for repair in span.ended_by]:
             return _Change(_select_last_fact(repairs))
         recovered = [cause for span in change.spans for cause in _select_last_fact(self._list_recovered_causes(span))]
-        shared = self._find_shared_recovery(recovered)
+        shared = self._spans.mark_too_late(self._find_shared_recovery(recovered), self._now_ns)
         in_time = [span for span in shared if not span.is_too_late]
         return _Change(in_time or shared, is_end=True) if shared else _Change(change.spans)
 
