@@ -68,7 +68,7 @@ def list_labels(span: Span, format_nodes: NodeFormatter, now_ns: int, alike: Seq
         wordings = load_table().parts[span.status.part].healthy_labels
     overrides = {"peers": ""} if alike else {}
     labels = (fill_wording(wording, [span, *alike], format_nodes, now_ns, **overrides) for wording in wordings)
-    return [label for label in labels if label]
+    return list(dict.fromkeys(filter(None, labels)))
 
 
 def mark_too_late(text: str) -> str:

@@ -181,7 +181,7 @@ class _Trail:
         if not late:
             return self._trace(change)
         resets = self.trace_pending_resets(self._spans[span.end_id or span.id].host for span in late)
-        return [*resets, self._describe(_Change(late, is_end=True))]
+        return [*resets, self._describe(_Change(late, is_end=True), previous=late if resets else ())]
 
     def trace_pending_resets(self, nodeids: Iterable[int]) -> list[Crumb]:
         """Return the chain that has led to the expiry of the watchdogs that are about to reset these nodes."""
