@@ -13,6 +13,7 @@ from totemviz.events.events import WatchdogChanged
 from totemviz.model.steps.step import StepKind
 from totemviz.sim.world import World
 from totemviz.views.drawing.palette import Blend, Tone
+from totemviz.views.timeline.lanes import MAX_COLUMN_SHIFT
 from totemviz.views.timeline.panel import NAME_WIDTH
 from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.views.timeline.scene_renderer import RenderedTimeline, draw_timeline
@@ -88,9 +89,11 @@ def _check_timeline_recoveries(frame: Frame, doomed: set[int]) -> Iterator[str]:
             is_late = any(span.node == nodeid and tile.edge.get_time_ns(span) > expiry_ns for span in tile.spans)
             if is_late and choose_tile_tone(tile) is Tone.SUCCESS:
                 yield f"a tile is green: {history.describe(tile)}"
-        columns = range(timeline.axis.to_column(expiry_ns), timeline.axis.to_column(frame.context.now_ns) + 1)
+        # A row that several nodes share shows their times only approximately.
+        first_column = timeline.axis.to_column(expiry_ns) + MAX_COLUMN_SHIFT
+        columns = range(first_column, timeline.axis.to_column(frame.context.now_ns) + 1)
         for row in _iter_rows(timeline):
-            if nodeid in _read_nodes(frame, row.names) and row.title != "token wait":
+            if columns and nodeid in _read_nodes(frame, row.names):
                 was_healthy, *later = (_is_green(timeline, column, row.y) for column in columns)
                 has_bar = timeline.canvas.get_cell(timeline.left + columns[0], row.y)[1] is not Tone.BOX
                 if has_bar and not was_healthy and any(later):

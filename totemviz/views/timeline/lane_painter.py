@@ -45,7 +45,7 @@ def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
     for segment in lane.segments:
         is_before_startup = segment.span.is_neutral and segment is lane.segments[0]
         if segment.span.state is State.OK:
-            for tone, part in _split_at_reset(surface, segment):
+            for tone, part in _split_at_reset(surface, lane, segment):
                 for columns in _split_at_cursor(surface, part):
                     color = surface.shade(tone, _HEALTHY_LINE_SHARE, columns.start)
                     surface.put(columns.start, y, "─" * len(columns), color)
@@ -64,13 +64,16 @@ def _split_at_cursor(surface: RunCanvas, columns: range) -> tuple[range, range]:
     return columns[:count], columns[count:]
 
 
-def _split_at_reset(surface: RunCanvas, segment: Segment) -> list[tuple[Tone, range]]:
+def _split_at_reset(surface: RunCanvas, lane: Lane, segment: Segment) -> list[tuple[Tone, range]]:
     """Return the colors of a healthy segment. If it began while the node's reset was pending, it is gray until then."""
     span, columns = segment
     if span.pending_reset is None:
         return [(Tone.SUCCESS, columns)]
-    reset_ns = surface.history.spans[span.pending_reset].end_ns
-    count = len(columns) if reset_ns is None else max(0, surface.to_column(reset_ns) + 1 - columns.start)
+    # Of the nodes that share the row, the one that is reset last counts.
+    others = (other.span for twin in lane.twins for other in twin.segments if other.columns.start < columns.stop)
+    expiries = (surface.history.spans[each.pending_reset] for each in (span, *others) if each.pending_reset)
+    reset_ns = max(expiry.end_ns or surface.end_ns for expiry in expiries)
+    count = max(0, surface.to_column(reset_ns) + 1 - columns.start)
     return [(Tone.DIM, columns[:count]), (Tone.SUCCESS, columns[count:])]
 
 
@@ -121,7 +124,7 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
             start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
             rest = segment._replace(columns=range(start, segment.columns.stop))
             labels = _list_labels(surface, lane, segment.span)
-            for tone, columns in _split_at_reset(surface, rest):
+            for tone, columns in _split_at_reset(surface, lane, rest):
                 wordings = labels if tone is Tone.SUCCESS else [*map(mark_too_late, labels), TOO_LATE]
                 healthy_color = surface.shade(tone, _HEALTHY_LABEL_SHARE, columns.start)
                 _label_inside(surface, y, rest._replace(columns=columns), wordings, healthy_color)
