@@ -341,6 +341,8 @@ class _Trail:
         subjects = (cause.subject for cause in previous)
         has_same_nodes = collect_nodes(change.spans) == {nodeid for nodeid, _ in subjects}
         short_text = fill(who="") if has_same_nodes else ""
+        if change.is_too_late and has_same_nodes:  # The long chain before it needs the room for its root cause.
+            short_text = fill_wording(wording.removeprefix("{who} "), change.spans, self._name_nodes, self._now_ns)
         state = None if change.is_end or span.has_recovered else span.state
         if span.is_inferred:
             text = _mark_as_inferred(text)
