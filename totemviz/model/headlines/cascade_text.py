@@ -19,6 +19,7 @@ from totemviz.model.spans.periods import collect_nodes, select_spans
 from totemviz.model.spans.planned_stops import select_broadest
 from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.records.node import FORMING_STATES
 from totemviz.model.steps.step import Step, StepKind, get_change_ns
 from totemviz.units import MS, SECOND
 
@@ -53,6 +54,14 @@ def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> 
     return [_describe_time_of_change(step, state) + clause, *filter(None, details)]
 
 
+def list_reunited_nodes(step: Step, state: ClusterState) -> tuple[int, ...]:
+    """Return the nodes that a protocol stage brings together in a membership or a resync, if any."""
+    if step.kind not in (StepKind.MEMBERSHIP, StepKind.SYNC) or state.last_event is None:
+        return ()
+    node = state.nodes[state.last_event.node]
+    return node.members if node.state not in FORMING_STATES and len(node.members) > 1 else ()
+
+
 def _describe_rest_of_stop(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
     """Return sentences about the step's other kinds of stops, and about any loss of quorum that a stop caused."""
     other_stops = [stop for stop in step.effects if stop.node not in collect_nodes(step.spans)]
@@ -69,10 +78,11 @@ def _describe_time_of_change(step: Step, state: ClusterState) -> str:
         return ""
     times_ns = [get_change_ns(span, step.kind) for span in step.spans]
     first_ns = min(times_ns)
-    if max(times_ns) - first_ns > MAX_UNDATED_NS:
-        return f"starting at {format_clock(state, first_ns)}, "
     if step.moment.time_ns - first_ns > MAX_UNDATED_NS:
-        return f"at {format_clock(state, first_ns)}, "
+        is_spread = max(times_ns) - first_ns > MAX_UNDATED_NS
+        # The clause for an ongoing state is in the present tense, so a bare "at" would contradict the clock.
+        is_ongoing = step.spans[0].row.after and step.spans[0].end_ns is None
+        return f"{'starting at' if is_spread or is_ongoing else 'at'} {format_clock(state, first_ns)}, "
     return f"{format_duration(step.waited_ns)} later, " if step.waited_ns >= SECOND else ""
 
 
@@ -105,7 +115,7 @@ def _explain_action(step: Step, state: ClusterState, phraser: Phraser) -> list[s
     actions = [span.intervention for span in step.spans if span.intervention]
     if actions and all(action.no_effect_reason for action in actions):
         return [f"This has no immediate effect: {actions[0].no_effect_reason}."]
-    sentences = []
+    sentences = phraser.describe_pending_resets(state.spans, (span.host for span in step.effects if span.is_too_late))
     if actions and (caution := describe_caution(actions[0])):
         sentences.append(caution)
     if cut_off := [span for span in select_spans(step.effects, State.QNETD_UNREACHABLE) if not span.has_recovered]:

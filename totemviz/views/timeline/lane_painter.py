@@ -10,7 +10,7 @@ from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import format_guest
 from totemviz.model.narration.glossary import GLOSSARY
-from totemviz.model.narration.status_text import format_time_left, list_labels
+from totemviz.model.narration.status_text import TOO_LATE, format_time_left, list_labels, mark_too_late
 from totemviz.model.spans.spans import Span
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -45,11 +45,12 @@ def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
     for segment in lane.segments:
         is_before_startup = segment.span.is_neutral and segment is lane.segments[0]
         if segment.span.state is State.OK:
-            for columns in _split_at_cursor(surface, segment.columns):
-                color = surface.shade(Tone.SUCCESS, _HEALTHY_LINE_SHARE, columns.start)
-                surface.put(columns.start, y, "─" * len(columns), color)
+            for tone, part in _split_at_reset(surface, lane, segment):
+                for columns in _split_at_cursor(surface, part):
+                    color = surface.shade(tone, _HEALTHY_LINE_SHARE, columns.start)
+                    surface.put(columns.start, y, "─" * len(columns), color)
         elif not is_before_startup:
-            _draw_bar(surface, y, segment)
+            _draw_bar(surface, y, lane, segment)
 
 
 def _get_title(lane: Lane) -> str:
@@ -63,7 +64,20 @@ def _split_at_cursor(surface: RunCanvas, columns: range) -> tuple[range, range]:
     return columns[:count], columns[count:]
 
 
-def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
+def _split_at_reset(surface: RunCanvas, lane: Lane, segment: Segment) -> list[tuple[Tone, range]]:
+    """Return the colors of a healthy segment. If it began while the node's reset was pending, it is gray until then."""
+    span, columns = segment
+    if span.pending_reset is None:
+        return [(Tone.SUCCESS, columns)]
+    # Of the nodes that share the row, the one that is reset last counts.
+    others = (other.span for twin in lane.twins for other in twin.segments if other.columns.start < columns.stop)
+    expiries = (surface.history.spans[each.pending_reset] for each in (span, *others) if each.pending_reset)
+    reset_ns = max(expiry.end_ns or surface.end_ns for expiry in expiries)
+    count = max(0, surface.to_column(reset_ns) + 1 - columns.start)
+    return [(Tone.DIM, columns[:count]), (Tone.SUCCESS, columns[count:])]
+
+
+def _draw_bar(surface: RunCanvas, y: int, lane: Lane, segment: Segment) -> None:
     span, columns = segment
     tone = Tone.DIM
     share, character = _BAR_STYLES.get(span.row.severity, _GRAY_STYLE)
@@ -78,7 +92,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     is_problem_start_visible = not span.is_neutral and span.start_ns >= surface.start_ns
     if is_problem_start_visible and not surface.canvas.flat:
         surface.put(columns.start, y, "▏", surface.shade(tone, 1, columns.start))
-    label, *_ = list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns) or [span.state]
+    label, *_ = _list_labels(surface, lane, span) or [span.state]
     tooltip = f"{label} (began at {surface.format_time(span.start_ns)})\n{span.row.meaning}"
     surface.canvas.hotspots.append(Hotspot(Region(surface.left + columns.start, y, len(columns), 1), tooltip=tooltip))
 
@@ -106,20 +120,24 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
 
     for segment in lane.segments:
         if segment.span.state is State.OK:
-            healthy_color = surface.shade(Tone.SUCCESS, _HEALTHY_LABEL_SHARE, segment.columns.start)
             # A label that points to a bar ends with a line segment, which must remain to separate the two labels.
             start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
             rest = segment._replace(columns=range(start, segment.columns.stop))
-            _label_inside(surface, y, rest, _list_labels(surface, lane, segment.span), healthy_color)
+            labels = _list_labels(surface, lane, segment.span)
+            for tone, columns in _split_at_reset(surface, lane, rest):
+                wordings = labels if tone is Tone.SUCCESS else [*map(mark_too_late, labels), TOO_LATE]
+                healthy_color = surface.shade(tone, _HEALTHY_LABEL_SHARE, columns.start)
+                _label_inside(surface, y, rest._replace(columns=columns), wordings, healthy_color)
     if lane.problems:
         _draw_timer(surface, y, lane, lane.problems[-1].span)
 
 
 def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
-    if len(lane.keys) > 1:  # The nodes that share the row have different peers.
+    if lane.twins and span.is_neutral:  # The guests that share the row run on different nodes.
         span = replace(span, status=replace(span.status, peers=()))
     mark = "≈ " if span.is_inferred and not span.is_neutral else ""
-    labels = [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
+    wordings = list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns, lane.list_alike(span))
+    labels = [mark + wording for wording in wordings]
     time_left = _format_time_left(surface, lane, span)
     if time_left and len(_find_timer_columns(surface, span)) < _MIN_TIMER_COLUMNS:
         return [*(f"{label}: {time_left} left" for label in labels), *labels]
@@ -160,8 +178,7 @@ def _format_time_left(surface: RunCanvas, lane: Lane, span: Span) -> str:
     has_running_timer = span.end_ns is None and span.row.timer
     if not has_running_timer or surface.cursor_ns < surface.history.end_ns:
         return ""
-    spans = [segment.span for segment in lane.last_problems]
-    spans.sort(key=lambda problem: problem.status.deadline_ns or 0)
+    spans = sorted([span, *lane.list_alike(span)], key=lambda problem: problem.status.deadline_ns or 0)
     earliest = format_time_left(spans, surface.cursor_ns)
     latest = format_time_left([spans[-1]], surface.cursor_ns)
     return earliest if earliest == latest else f"{earliest} to {latest}"

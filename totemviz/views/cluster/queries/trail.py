@@ -15,7 +15,7 @@ from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes
-from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.narration.status_text import fill_wording, mark_too_late
 from totemviz.model.spans.periods import (
     collect_nodes,
     collect_roots,
@@ -49,7 +49,7 @@ class Crumb(NamedTuple):
         text: A few words, such as `C pmxcfs blocked`.
         severity: `FAULT` or `WARNING` for a problem, `HEALTHY` for a recovery or a success, and otherwise `INFO`.
         short_text: The text without the nodes' names if the previous entry names the same nodes, or "".
-        other_root: The text for a second fault that joins the chain at this entry, or "".
+        other_root: The text for the other faults that join the chain at this entry, or "".
         state: The state that begins with this entry, or None for an action, a recovery, or a stage.
         is_likely: Whether the entry is only a likely cause of the next one, because there are several faults.
     """
@@ -78,6 +78,9 @@ def list_trail(
         return []
     trail = _Trail(state, now_ns)
     cascade_step = next(filter(_has_entry, islice(cascade_steps, _MAX_SEARCHED_STEPS)), None)
+    can_look_like_recovery = step is None or step.kind in (StepKind.MEMBERSHIP, StepKind.SYNC)
+    if can_look_like_recovery and (resets := trail.trace_pending_resets(state.nodes)):
+        return resets
     if step is None:
         return trail.trace_latest_change(cascade_step) or trail.trace_resync(focus) or trail.trace_write(focus)
     if step.is_cascade_step:
@@ -149,8 +152,12 @@ class _Change(NamedTuple):
         return row.end_text if self.is_end else row.text
 
     @property
+    def is_too_late(self) -> bool:
+        return self.is_end and all(span.is_too_late for span in self.spans)
+
+    @property
     def severity(self) -> Severity:
-        if self.is_end:
+        if self.is_end and not self.is_too_late:
             return Severity.HEALTHY
         return Severity.INFO if self.spans[0].has_recovered else self.spans[0].row.severity
 
@@ -169,7 +176,17 @@ class _Trail:
     def trace_step(self, step: Step | None) -> list[Crumb]:
         if step is None or step.spans[0].id not in self._spans:
             return []
-        return self._trace(_Change(self._spans.refresh(step.spans), is_end=step.kind is StepKind.ENDS))
+        change = _Change(self._spans.refresh(step.spans), is_end=step.kind is StepKind.ENDS)
+        late = [span for span in (step.spans if change.is_end else step.effects) if span.is_too_late]
+        if not late:
+            return self._trace(change)
+        resets = self.trace_pending_resets(self._spans[span.end_id or span.id].host for span in late)
+        return [*resets, self._describe(_Change(late, is_end=True), previous=late if resets else ())]
+
+    def trace_pending_resets(self, nodeids: Iterable[int]) -> list[Crumb]:
+        """Return the chain that has led to the expiry of the watchdogs that are about to reset these nodes."""
+        resets = self._spans.list_pending_resets(nodeids, self._now_ns)
+        return self._trace(_Change(resets)) if resets else []
 
     def trace_latest_change(self, latest_step: Step | None) -> list[Crumb]:
         """Return the trail between two steps, where the newest problem might not have had a step yet."""
@@ -270,8 +287,9 @@ class _Trail:
         if repairs := [self._spans[repair] for span in change.spans for repair in span.ended_by]:
             return _Change(_select_last_fact(repairs))
         recovered = [cause for span in change.spans for cause in _select_last_fact(self._list_recovered_causes(span))]
-        shared = self._find_shared_recovery(recovered)
-        return _Change(shared, is_end=True) if shared else _Change(change.spans)
+        shared = self._spans.mark_too_late(self._find_shared_recovery(recovered), self._now_ns)
+        in_time = [span for span in shared if not span.is_too_late]
+        return _Change(in_time or shared, is_end=True) if shared else _Change(change.spans)
 
     def _find_shared_recovery(self, recovered: list[Span]) -> list[Span]:
         """Follow recoveries back until they have the same state. Return [] if they never do."""
@@ -299,7 +317,7 @@ class _Trail:
         return [cause for _, cause in links]
 
     def _describe_other_root(self, cause: _Change, effect: _Change) -> str:
-        """Return the text for a second fault that has contributed to an effect, or ""."""
+        """Return the text for the other faults that have contributed to an effect, or ""."""
         if cause.is_end or effect.is_end:
             return ""
         shown_roots = collect_roots(cause.spans)
@@ -307,28 +325,31 @@ class _Trail:
         if not others:
             return ""
         texts = [self._describe(_Change([self._spans[root]])).text for root in shown_roots]
-        other = self._describe(_Change(others[-1:])).text
-        return "" if other in texts else other
+        other_texts = dict.fromkeys(self._describe(_Change([other])).text for other in others)
+        return " + ".join(text for text in other_texts if text and text not in texts)
 
     def _describe(self, change: _Change, previous: Sequence[Span] = ()) -> Crumb:
         """Return the entry for a change. `previous` contains the spans of the previous entry."""
         span = change.spans[0]
         if span.intervention is not None:
             is_fault = any(span.id in problem.roots for problem in self._spans.list_problems(self._now_ns))
-            return Crumb(
-                self._describe_action(self._spans.list_simultaneous_actions(span)),
-                Severity.WARNING if is_fault else Severity.INFO,
-            )
+            texts = (self._describe_action(self._spans.list_simultaneous_actions(each)) for each in change.spans)
+            return Crumb(" + ".join(dict.fromkeys(texts)), Severity.WARNING if is_fault else Severity.INFO)
         wording = span.row.recurring_label if self._recurs(change) else change.wording
         fill = partial(fill_wording, wording, change.spans, self._name_nodes, self._now_ns, duration="")
         text = fill()
         subjects = (cause.subject for cause in previous)
         has_same_nodes = collect_nodes(change.spans) == {nodeid for nodeid, _ in subjects}
         short_text = fill(who="") if has_same_nodes else ""
+        if change.is_too_late and has_same_nodes:  # The long chain before it needs the room for its root cause.
+            short_text = fill_wording(wording.removeprefix("{who} "), change.spans, self._name_nodes, self._now_ns)
         state = None if change.is_end or span.has_recovered else span.state
         if span.is_inferred:
             text = _mark_as_inferred(text)
             short_text = _mark_as_inferred(short_text)
+        if change.is_too_late:
+            text = mark_too_late(text)
+            short_text = mark_too_late(short_text)
         return Crumb(text, change.severity, short_text, state=state)
 
     def _describe_action(self, spans: Sequence[Span]) -> str:
