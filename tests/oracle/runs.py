@@ -5,6 +5,7 @@ from random import Random
 from typing import NamedTuple
 
 from tests.oracle.checks import CHECKS, check_statuses, update_spans
+from tests.oracle.claims import CLAIM_CHECKS
 from tests.oracle.frames import Frame, iter_frames
 from tests.oracle.packets import PACKET_CHECKS
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
@@ -15,7 +16,7 @@ from totemviz.sim.world import World
 from totemviz.units import MS, SECOND
 
 DURATION_S = 200
-FRAME_CHECKS = (*PACKET_CHECKS,)
+FRAME_CHECKS = (*PACKET_CHECKS, *CLAIM_CHECKS)
 ALL_CHECKS = (*CHECKS, *FRAME_CHECKS)
 
 FAULTS = {

@@ -81,14 +81,14 @@ def describe_packing(state: ClusterState, visit: TokenVisit) -> list[str]:
 
 def describe_burst_visit(state: ClusterState, burst: Burst, visit: TokenVisit, passed: TokenPassed) -> list[str]:
     """Describe a whole visit of a burst. The first visit has had a step for its sending, so it defines the fields."""
+    backlog = format_count(passed.backlog, "packet")
     if len(burst.shown) == 1:
         return [
             f"fcc, the number of packets that all nodes sent in the last lap, is now {passed.fcc}.",
-            f"backlog, the number of packets in their queues before sending, is now {passed.backlog}.",
+            f"backlog, the sum of the queues as the token found them, is now {backlog}.",
         ]
     if burst.folded:
         skipped = format_count(burst.folded, "similar visit")
-        backlog = format_count(passed.backlog, "packet")
         counts = f"This step skipped {skipped}. fcc is {passed.fcc}, and backlog is {backlog}."
     else:
         fcc = _describe_change(visit.received.fcc, passed.fcc)

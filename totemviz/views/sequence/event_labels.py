@@ -13,6 +13,7 @@ from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration
 from totemviz.model.narration.event_text import describe_intervention
 from totemviz.model.narration.formatting import format_node
+from totemviz.model.narration.status_text import mark_too_late
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.stalls import find_stall
 from totemviz.protocols.corosync import effects as corosync
@@ -111,6 +112,8 @@ def _label_node_change(state: ClusterState, event: ev.Event) -> Span | None:
             tone = Tone.HEAD
             if len(members) > 1:  # The packets show when the membership forms, so it isn't marked as inferred.
                 return text, tone
+        case corosync.QuorumChanged(quorate=True) if state.spans.list_pending_resets([event.node], event.time_ns):
+            text, tone = mark_too_late("quorate"), Tone.TEXT
         case corosync.QuorumChanged(quorate=quorate):
             text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
         case body if type(body) in _HOST_LABELS:
