@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.oracle.claims import check_groups
 from tests.oracle.frames import iter_frames
 from tests.oracle.packets import check_cuts, check_packets
 from tests.oracle.runs import FRAME_CHECKS, find_mismatches, make_random_run
@@ -84,3 +85,8 @@ def test_a_false_picture_is_noticed():
 @pytest.mark.parametrize("seed", [10, 14])
 def test_random_runs(seed):
     assert list(find_mismatches(make_random_run(seed, is_varied=True), FRAME_CHECKS)) == []
+
+
+@pytest.mark.slow
+def test_a_stale_commit_token_doesnt_speak_for_members_that_have_moved_on():
+    assert list(find_mismatches(make_random_run(305, is_varied=True), [check_groups])) == []

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.session.test_stepper import check_steps
+from tests.session.tour import check_steps
 from tests.views.cluster.situations import simulate
 from totemviz.events.actions import describe_action
 from totemviz.events.events import Intervened

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.headlines import open_stepper
-from tests.session.tour import Tour, look
+from tests.session.tour import MAX_STEPS, Tour, check_steps, look
 from tests.tiers import mark_all_but
 from tests.views.cluster.situations import CUT, DROP, HANG, at, open_capture, simulate, start_write
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
@@ -14,12 +14,10 @@ from totemviz.events.status import State
 from totemviz.examples.demos import list_demo_paths
 from totemviz.examples.recordings import ExampleRecording, list_recordings
 from totemviz.jobs import run_job
-from totemviz.model.steps.cascade import Cascade
 from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Picture
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
-from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
-from totemviz.sentinels import FOREVER_NS
 from totemviz.session.pacer import FRAME_S, ROUTINE_HOLD_S, Pacer
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
@@ -34,23 +32,6 @@ from totemviz.units import SECOND
 TOKEN = PICTURE_LAYERS[Picture.RING]
 WRITE = PICTURE_LAYERS[Picture.RACK]
 FAULT = CASCADE_LAYERS
-MAX_STEPS = 60
-
-
-def check_steps(stepper: Stepper, limit_ns: int = FOREVER_NS, count: int = MAX_STEPS) -> list[Step]:
-    """Step forward and back again, check what every step promises, and return the steps."""
-    session = stepper.session
-    tour = Tour(stepper)
-    tour.frames = [tour.frames[0]._replace(step=None)]
-    for step in islice(stepper.iter_steps(limit_ns), count):
-        tour.frames.append(look(stepper))
-        assert not isinstance(session, Simulation) or session.world.now_ns == step.moment.time_ns
-    tour.check_way_back()
-
-    in_one_pass = Cascade(session.timeline)
-    in_one_pass.read_until(tour.frames[-1].moment.time_ns)
-    assert in_one_pass.steps == session.cascade.steps[: len(in_one_pass.steps)]
-    return tour.steps
 
 
 @pytest.mark.slow

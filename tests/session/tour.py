@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from tests.stories.statements import PLACEHOLDER
@@ -15,8 +15,10 @@ from totemviz.model.spans.periods import is_part_of, list_periods
 from totemviz.model.spans.spans import Span
 from totemviz.model.state.handlers.experiment_event_handlers import list_ended_experiments
 from totemviz.model.state.queries.settling import find_next_check_ns
+from totemviz.model.steps.cascade import Cascade
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.sentinels import FOREVER_NS
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
@@ -32,6 +34,8 @@ from totemviz.views.drawing.context import RenderContext
 VIEW_SIZES = ((80, 19), (120, 33))
 LESSON_VIEW_SIZE = (80, 13)
 MAX_UNDATED_NS = 500 * MS
+
+MAX_STEPS = 60
 
 
 class Frame(NamedTuple):
@@ -238,3 +242,19 @@ def start(picture: Picture = Picture.RING, **options) -> Tour:
 def read_scene(tour: Tour) -> ClusterScene:
     context = RenderContext(tour.session, tour.session.cursor_time_ns, latest_step=tour.stepper.step)
     return build_scene(context, tour.stepper.layers)
+
+
+def check_steps(stepper: Stepper, limit_ns: int = FOREVER_NS, count: int = MAX_STEPS) -> list[Step]:
+    """Step forward and back again, check what every step promises, and return the steps."""
+    session = stepper.session
+    tour = Tour(stepper)
+    tour.frames = [tour.frames[0]._replace(step=None)]
+    for step in islice(stepper.iter_steps(limit_ns), count):
+        tour.frames.append(look(stepper))
+        assert not isinstance(session, Simulation) or session.world.now_ns == step.moment.time_ns
+    tour.check_way_back()
+
+    in_one_pass = Cascade(session.timeline)
+    in_one_pass.read_until(tour.frames[-1].moment.time_ns)
+    assert in_one_pass.steps == session.cascade.steps[: len(in_one_pass.steps)]
+    return tour.steps

@@ -6,6 +6,7 @@ import pytest
 from textual import events
 
 from tests.tui.harness import User, drive, open_sandbox
+from tests.tui.stepping import HANG, act, open_example
 from totemviz.events.status import State
 from totemviz.examples.recordings import find_recording
 from totemviz.model.steps.layers import Picture
@@ -18,22 +19,10 @@ from totemviz.tui.workspace import playback
 from totemviz.tui.workspace.playback import Motion
 from totemviz.units import MS
 
-HANG = do.InjectDiskFault(node=3, fault="stuck")
-
 
 @pytest.fixture(autouse=True)
 def fast_frames(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 200)
-
-
-def open_example(name: str) -> TotemvizApp:
-    session = find_recording(name).open_session()
-    return TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))
-
-
-async def act(user: User, intervention: do.Intervention, *, keeps_picture: bool = False) -> None:
-    user.app.call_later(user.simulator.interventions.apply, [intervention], keeps_picture=keeps_picture)
-    await user.settle()
 
 
 async def list_states(user: User, key: str, count: int) -> list[State]:

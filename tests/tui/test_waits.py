@@ -7,8 +7,8 @@ import pytest
 
 from tests.tui.harness import User, drive, open_sandbox
 from tests.tui.lesson_player import open_lesson
+from tests.tui.stepping import HANG, act, open_example
 from tests.tui.talk_user import open_short_talk
-from tests.tui.test_steps import HANG, act, open_example
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.workspace import playback
 from totemviz.tui.workspace.playback import Motion

@@ -190,7 +190,7 @@ async def test_texts_name_buttons_and_taps_on_a_touch_screen(monkeypatch: pytest
     app = TotemvizApp(started())
     BrowserDriver(app)
     async with drive(app, (54, 38)) as user:
-        assert "tap a node" in user.text
+        assert "Press Send message" in user.text
         assert "space" not in user.lines[-1]
         await user.command("send")
         assert "Step or Play/pause" in render_page_state(app)["headline"]

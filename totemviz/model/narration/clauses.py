@@ -22,7 +22,8 @@ from totemviz.units import SECOND
 SLOW_SHUTDOWN_NS = 45 * SECOND
 """After a shutdown has lasted this long, its description names the daemon that it is waiting for."""
 
-_TOO_LATE = "too late to prevent the reset[ of {who}]"
+_TOO_LATE = "too late to prevent the reset"
+_TOO_LATE_FOR_NODES = _TOO_LATE + "[ of {who}]"
 
 
 @dataclass(frozen=True)
@@ -90,13 +91,13 @@ class Phraser:
         late = [span for span in group if span.is_too_late]
         if not late:
             return clause
-        wording = "too late to prevent the reset" if len(late) == len(group) else _TOO_LATE
+        wording = _TOO_LATE if len(late) == len(group) else _TOO_LATE_FOR_NODES
         return f"{clause}, but {self.fill(wording, late)}"
 
     def describe_pending_resets(self, log: SpanLog, nodeids: Iterable[int]) -> list[str]:
         """Return the sentence that must follow good news about these nodes if any of them is about to be reset."""
         resets = log.list_pending_resets(nodeids, self.now_ns)
-        return [f"This is {self.fill(_TOO_LATE, resets)}."] if resets else []
+        return [f"This is {self.fill(_TOO_LATE_FOR_NODES, resets)}."] if resets else []
 
     def describe_fully(self, group: Sequence[Span]) -> str:
         """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""

@@ -44,7 +44,7 @@ def fill_wording(
         "peers": lambda: format_nodes(peers) if peers else "",
         "next_peers": lambda: format_nodes(next_peers) if next_peers else "",
         "separation": lambda: _format_separation(spans, format_nodes),
-        "separated": lambda: "split up" if any(_compare_sides(spans)) else "separated",
+        "separated": lambda: "split up" if any(_list_pairs_apart(spans)) else "separated",
         "links": lambda: _format_links(spans, format_nodes),
         "name": lambda: _format_names(names, are_guests=not nodes),
         "detail": lambda: _get_common_detail(details),
@@ -99,7 +99,7 @@ def _get_common_detail(details: set[str]) -> str:
     return next(iter(details)) if len(details) == 1 else ""
 
 
-def _compare_sides(spans: Sequence[Span]) -> list[bool]:
+def _list_pairs_apart(spans: Sequence[Span]) -> list[bool]:
     """Return a flag for each pair of separated nodes that is true if the two are in different partitions."""
     peers = {span.node: span.status.peers for span in spans}
     return [one in peers[other] or other in peers[one] for one, other in combinations(peers, 2)]
@@ -107,7 +107,7 @@ def _compare_sides(spans: Sequence[Span]) -> list[bool]:
 
 def _format_separation(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
     """Describe separated nodes. Several peers aren't named, because they might not be able to reach each other."""
-    are_apart = _compare_sides(spans)
+    are_apart = _list_pairs_apart(spans)
     if any(are_apart):
         return "separated from each other" if all(are_apart) else "in different partitions"
     peers = {peer for span in spans for peer in span.status.peers}

@@ -146,7 +146,7 @@ def _explain_aru(state: ClusterState, visit: TokenVisit, passed: totem.TokenPass
         return [f"{format_node(state, visit.node)} has caught up, so it raises aru to {aru} and clears aru_addr."]
     has_sent = passed.seq > visit.received.seq
     if has_sent and aru == passed.seq:
-        return [f"The sender raises aru to {aru}. Any node that lacks {name_unit(state)} {aru} lowers it again."]
+        return [f"aru (all received up to) rises to {aru}. Any node that lacks {aru} lowers it."]
     is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, visit.received.ring_id) == aru
     if not is_held_back:
         return []

@@ -304,7 +304,7 @@ class SpanLog:
         return [span for span in expired if span.status.deadline_ns or now_ns - span.start_ns <= MAX_RESET_DELAY_NS]
 
     def mark_too_late(self, spans: Sequence[Span], now_ns: int) -> tuple[Span, ...]:
-        """Return `spans` as they are shown at `now_ns`, when even a recovery before the expiry is of no use."""
+        """Return `spans`, with each recovery marked as too late if its node's reset is pending at `now_ns`."""
         nodeids = {reset.node for reset in self.list_pending_resets((span.node for span in spans), now_ns)}
         return tuple(replace(each, is_too_late=each.has_recovered) if each.node in nodeids else each for each in spans)
 

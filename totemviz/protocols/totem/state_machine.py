@@ -97,7 +97,8 @@ class TotemStateMachine(TotemInstance):
         # Only the token holder can send, so the message has to wait.
         queue = self.new_trans_queue if self.waiting_trans_ack else self.new_queue
         queue += self.packer.add(self.submitted, parts)
-        packets = len(self.new_queue) + len(self.new_trans_queue) + bool(self.packer.staged)
+        full_packets = len(self.new_queue) + len(self.new_trans_queue)
+        packets = full_packets + bool(self.packer.staged)
         self.out.append(MessageSubmitted(self.submitted, length, packets))
         return self._drain_outputs()
 

@@ -66,7 +66,7 @@ class TalkEditor:
             if (count := len(on_ring[0].chapter.steps)) > len(drafts[0].chapter.steps):
                 key = self._workspace.keymap.describe("subject")
                 remark += (
-                    f" The ring has {count} steps in all, but no files or disks. For the ring, cancel and press {key}."
+                    f" The ring shows {count} steps, but omits files and disks. For the ring, cancel and press {key}."
                 )
         return KeepDialog(self._session, drafts, remark.strip(), self._workspace.keymap)
 

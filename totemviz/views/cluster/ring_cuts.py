@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from itertools import combinations, pairwise
 
 from totemviz.views.cluster.circle import Circle, Curve, Point, find_point, plot, trace_bend, trace_dashes, trace_hop
-from totemviz.views.cluster.network_labels import CUT_COLOR, CUT_LABEL
+from totemviz.views.cluster.network_labels import CUT_COLOR, label_cut
 from totemviz.views.cluster.queries.cuts import find_sides
 from totemviz.views.cluster.ring_tracks import RingTracks
-from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.scene import ClusterScene, Label
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 
@@ -87,28 +87,32 @@ class RingCuts:
 
     def draw_lines(self) -> None:
         """Draw the walls, and the paths of the other cut links."""
+        label = label_cut(self._scene.state)
         for link, wall in self._walls.items():
             dots = plot(trace_dashes(wall))
             for cell in self._tracks.select_inside(dots):
-                self._canvas.put(*cell, dots[cell], CUT_LABEL.tone)
-                self._canvas.hotspots.append(Hotspot(Region(*cell, 1, 1), CUT_LABEL.term, link=link))
+                self._canvas.put(*cell, dots[cell], label.tone)
+                self._canvas.hotspots.append(Hotspot(Region(*cell, 1, 1), label.term, link=link))
         for path in self._links.values():
             self._tracks.draw_curve(path, CUT_COLOR)
 
     def draw_labels(self) -> None:
         """Name one of the walls, and each of the other cut links, wherever there is still room."""
-        any(self._draw_label(link, wall, 0, CUT_LABEL.wordings) for link, wall in self._walls.items())
+        state = self._scene.state
+        for link, wall in self._walls.items():
+            if self._draw_label(link, wall, 0, label_cut(state)):
+                break
         for (source, target), path in self._links.items():
             arrow = "–" if (target, source) in self._scene.cuts else "→"
             name = arrow.join(self._scene.nodes[nodeid].short_name for nodeid in (source, target))
-            self._draw_label((source, target), path, _MIDDLE, (f"✕ {name} cut", f"✕ {name}", "✕"))
+            self._draw_label((source, target), path, _MIDDLE, label_cut(state, name))
 
-    def _draw_label(self, link: tuple[int, int], curve: Curve, share: float, wordings: tuple[str, ...]) -> bool:
+    def _draw_label(self, link: tuple[int, int], curve: Curve, share: float, label: Label) -> bool:
         """Draw the longest wording that fits near the fraction `share` along `curve`, and return whether one did."""
-        for text in wordings:
+        for text in label.wordings:
             if region := self._tracks.claim_along(curve, share, len(text)):
-                self._canvas.put(region.x, region.y, text, CUT_LABEL.tone)
-                self._canvas.hotspots.append(Hotspot(region, CUT_LABEL.term, link=link))
+                self._canvas.put(region.x, region.y, text, label.tone)
+                self._canvas.hotspots.append(Hotspot(region, label.term, link=link))
                 return True
         return False
 

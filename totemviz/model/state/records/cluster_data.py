@@ -244,7 +244,7 @@ class ClusterData:
         node = self.nodes[nodeid]
         earlier_phases = list(takewhile(lambda phase: phase != node.state, FORMING_STATES))
         others = self.list_ring_peers(nodeid)
-        if self.is_recorded and any(other.has_later_ring_than(node) for other in others):
+        if any(other.has_later_ring_than(node) for other in others):
             return False  # A member has already left this ring.
         return bool(others) and not any(other.state in earlier_phases for other in others)
 
