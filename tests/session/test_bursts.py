@@ -3,18 +3,19 @@
 import pytest
 
 from tests.session.test_stepper import check_steps
-from tests.views.cluster.situations import simulate
+from tests.views.cluster.situations import seek, simulate
 from totemviz.events.actions import describe_action
 from totemviz.events.events import Intervened
 from totemviz.model.state.queries.flow_control import find_send_limit, is_burst_step
 from totemviz.model.state.records.burst import SendLimit
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import StepKind
-from totemviz.protocols.totem.effects import TokenPassed
+from totemviz.protocols.totem.effects import MessagesMulticast, TokenPassed
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.faults.catalog import list_bursts
+from totemviz.tui.faults.interventions import number_messages
 from totemviz.units import SECOND, Duration
 from totemviz.views.cluster.flow_labels import format_gauge, label_queue
 from totemviz.views.cluster.scene_builder import build_scene
@@ -40,6 +41,56 @@ def list_visits(session: Simulation) -> list[tuple[SendLimit, int, int, int]]:
     return visits
 
 
+def list_headlines(session: Simulation) -> list[str]:
+    """Return the headline of each step up to the outcome, and check that each sentence fits on a line."""
+    stepper = Stepper(session)
+    headlines = []
+    while not headlines or not headlines[-1].startswith("Outcome"):
+        assert len(headlines) < 20
+        stepper.forward()
+        assert max(map(len, stepper.headline)) <= 76
+        headlines.append(" ".join(stepper.headline))
+    return headlines
+
+
+@pytest.mark.parametrize("sender", [1, 2])
+def test_waiting_message_becomes_part_of_a_burst(sender: int) -> None:
+    session = simulate(4.9)
+    session.intervene(do.SendMessage(node=2))
+    Stepper(session).forward()
+    session.intervene(do.SendMessage(node=sender, count=200, size_kib=12))
+    queued, first_visit, *later, outcome = list_headlines(session)
+    assert "201 messages" in queued and "KiB" not in queued
+    assert first_visit.startswith("B sends")
+    assert not any("retransmit" in headline for headline in later)
+    assert "40 packets" in outcome
+
+
+def test_outcome_counts_the_packet_of_a_message_that_was_sent_before_the_burst() -> None:
+    session = simulate(4.9)
+    session.intervene(do.SendMessage(node=2))
+    seek(session, MessagesMulticast, lambda multicast: multicast.count)
+    session.intervene(do.SendMessage(node=1, count=200, size_kib=12))
+    assert "40 packets" in list_headlines(session)[-1]
+
+
+def test_messages_that_do_not_fit_in_the_send_queue_are_counted() -> None:
+    headlines = list_headlines(start_burst(1, count=300))
+    assert "227 messages" in headlines[0] and "73 messages" in headlines[0]
+    assert "213 messages" in headlines[1]
+    assert sum("empties" in headline for headline in headlines) == 1
+
+
+def test_step_names_the_queue_that_backlog_counts() -> None:
+    assert "had 22 packets" in list_headlines(start_burst(1))[3]
+
+
+def test_bursts_continue_the_numbers_of_earlier_messages() -> None:
+    session = simulate(4.9, do.SendMessage(at=Duration(4 * SECOND), node=2))
+    *_, from_all = list_bursts(session.cursor.state, 1).values()
+    assert [action.number for action in number_messages(session, from_all)] == [2, 202, 402]
+
+
 def test_one_sender_reaches_only_the_limit_of_a_visit() -> None:
     assert list_visits(start_burst(1)) == [
         (SendLimit.VISIT, 17, 17, 39),
@@ -63,7 +114,7 @@ def test_burst_from_every_node_takes_few_steps_in_both_directions(nodes: int) ->
     experiment = next(step.experiment for step in steps if step.kind is StepKind.OUTCOME)
     assert steps[0].kind is StepKind.QUEUED
     assert experiment.delivered == dict.fromkeys(range(1, nodes + 1), 200 * nodes)
-    assert experiment.burst.packets == experiment.burst.peak_backlog == 39 * nodes
+    assert experiment.test_packets == experiment.burst.peak_backlog == 39 * nodes
 
 
 def test_burst_that_overflows_the_send_queue_ends_after_its_last_message() -> None:

@@ -19,7 +19,7 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.faults.catalog import list_node_faults
+from totemviz.tui.faults.catalog import ALL_FAULTS, choose_default_node, list_node_faults
 from totemviz.tui.faults.menu import FaultMenu
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.units import SECOND, Duration
@@ -103,7 +103,7 @@ def test_node_menu_offers_the_repair_instead_of_the_fault() -> None:
     ]:
         session.intervene(fault)
         for nodeid, expected in (1, type(fault)), (3, repair):
-            kinds = {entry.kind for entry in list_node_faults(session.cursor.state, nodeid)}
+            kinds = {entry.kind for entry in list_node_faults(session.cursor.state, nodeid) if entry.needs_node}
             assert kinds & {type(fault), repair} == {expected}
 
 
@@ -167,6 +167,20 @@ async def test_second_key_or_another_view_lists_all_faults() -> None:
             assert user.app.screen.query_one("Input").value == keys.rpartition("x")[2]
             await user.press("escape")
             assert user.app.screen is user.simulator
+
+
+@pytest.mark.parametrize(("side", "default_node"), [((1, 2), 5), ((3,), 3)])
+def test_every_node_offers_to_repair_cut_links_first(side: tuple[int, ...], default_node: int) -> None:
+    session = started(Scenario(cluster=ClusterSpec(nodes=5)))
+    session.intervene(do.CutLinks(nodes=side))
+    state = session.cursor.state
+    assert {list_node_faults(state, nodeid)[0].kind for nodeid in state.nodes} == {do.RestoreLinks}
+    assert choose_default_node(state) == default_node
+
+
+@pytest.mark.parametrize("term", ["merge", "rejoin"])
+def test_search_finds_the_repair_of_a_partition(term: str) -> None:
+    assert do.RestoreLinks in [entry.kind for entry in ALL_FAULTS if entry.contains([term], "")]
 
 
 def test_only_node_is_not_offered_a_repair() -> None:

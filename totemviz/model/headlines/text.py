@@ -212,7 +212,7 @@ def _describe_arrival(state: ClusterState, event: ev.Event) -> list[str]:
     message = find_arrived_message(state, event)
     assert message is not None
     node = format_node(state, event.node)
-    unit = flow_text.name_unit(state)
+    unit = flow_text.choose_packet_noun(state)
     name = f"{unit} {message.seq}"
     if isinstance(event.body, ev.DatagramReceived):
         missing = state.multicasts.get_aru(event.node, message.ring_id) + 1

@@ -7,6 +7,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes, get_w
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.flow_control import (
     count_sent_messages,
+    count_unqueued,
     find_send_limit,
     get_burst,
     list_sent_contents,
@@ -17,7 +18,7 @@ from totemviz.model.state.records.token import TokenVisit
 from totemviz.protocols.totem.effects import TokenPassed
 
 
-def name_unit(state: ClusterState) -> str:
+def choose_packet_noun(state: ClusterState) -> str:
     """Return the noun for what has a sequence number. It is `message` as long as a packet is simply one message."""
     visit = state.visit
     if get_burst(state) or (visit and find_send_limit(state, visit) is not SendLimit.QUEUE):
@@ -43,7 +44,10 @@ def describe_queued_burst(state: ClusterState, burst: Burst) -> list[str]:
     messages = format_count(sum(state.nodes[nodeid].queue for nodeid in nodeids), "message")
     packets = format_count(sum(state.nodes[nodeid].queued_packets for nodeid in nodeids), "packet")
     size = f" of {burst.size_kib} KiB" if burst.size_kib else ""
-    return [f"{senders} {messages}{size}, packed into {packets}.", "Flow control counts packets, not messages."]
+    sentences = [f"{senders} {messages}{size}, packed into {packets}."]
+    if unqueued := sum(count_unqueued(state, nodeid) for nodeid in nodeids):
+        sentences.append(f"Corosync accepts no more for now, so {format_count(unqueued, 'message')} must wait.")
+    return [*sentences, "Flow control counts packets, not messages."]
 
 
 def describe_sending(state: ClusterState, visit: TokenVisit) -> str:
@@ -63,18 +67,20 @@ def describe_sending(state: ClusterState, visit: TokenVisit) -> str:
             return f"{node} can't send, because fcc had reached window_size, which is {window} packets."
         case SendLimit.SHARE:
             return f"{node} sends only {packets}, because the backlog limits its share of the window."
+    if unqueued := count_unqueued(state, visit.node):
+        return f"{node} sends {packets}, but has yet to queue {format_count(unqueued, 'more message')}."
     if visit.multicast.count:
         return f"{node} sends {packets}, which empties its send queue."
     return f"{node} has nothing left to send, so it updates its counts in the token."
 
 
 def describe_packing(state: ClusterState, visit: TokenVisit) -> list[str]:
-    """Say how many messages a visit has sent, and how many are left in the node's send queue."""
+    """Say how many messages a visit has sent, and how many the node has left to send."""
     sentences = []
     if visit.multicast and (count := count_sent_messages(state, visit)):
         subject = pluralize(visit.multicast.seqs, "It carries", "They carry")
         sentences.append(f"{subject} {format_count(count, 'message')}.")
-    if (waiting := state.nodes[visit.node].queue) > 0:
+    if (waiting := state.nodes[visit.node].queue + count_unqueued(state, visit.node)) > 0:
         sentences.append(f"{format_count(waiting, 'message')} must wait for a later lap.")
     return sentences
 
@@ -85,11 +91,15 @@ def describe_burst_visit(state: ClusterState, burst: Burst, visit: TokenVisit, p
     if len(burst.shown) == 1:
         return [
             f"fcc, the number of packets that all nodes sent in the last lap, is now {passed.fcc}.",
-            f"backlog, the sum of the queues as the token found them, is now {backlog}.",
+            f"To share bandwidth, nodes report their queues in backlog, now {backlog}.",
         ]
     if burst.folded:
         skipped = format_count(burst.folded, "similar visit")
         counts = f"This step skipped {skipped}. fcc is {passed.fcc}, and backlog is {backlog}."
+    elif len(burst.shown) == 2 and visit.multicast and visit.multicast.count:  # The picture shows a shorter queue.
+        queued = format_count(visit.multicast.count + visit.multicast.queued, "packet")
+        reason = f"{format_node(state, visit.node)} had {queued} before it sent"
+        counts = f"fcc is {passed.fcc}. backlog is now {passed.backlog}, because {reason}."
     else:
         fcc = _describe_change(visit.received.fcc, passed.fcc)
         counts = f"fcc {fcc}, and backlog {_describe_change(visit.received.backlog, passed.backlog)}."

@@ -9,7 +9,12 @@ from collections.abc import Sequence
 
 from totemviz.events.events import UNKNOWN
 from totemviz.formatting import pluralize
-from totemviz.model.narration.flow_text import describe_burst_visit, describe_packing, describe_sending, name_unit
+from totemviz.model.narration.flow_text import (
+    choose_packet_noun,
+    describe_burst_visit,
+    describe_packing,
+    describe_sending,
+)
 from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs, get_miss_count
 from totemviz.model.narration.message_text import describe_message
 from totemviz.model.state.cluster import ClusterState
@@ -73,8 +78,8 @@ def _describe_arrival(state: ClusterState, nodeid: int, token: totem.TokenReceiv
         has_captured_gap = aru < token.seq and aru + 1 in missing_seqs
     if token.is_behind or has_captured_gap:
         return [
-            f"{node} receives the token and sees that it is missing a {name_unit(state)}.",
-            f"The token's seq is {token.seq}, but {node} only has {name_unit(state)}s up to {aru}.",
+            f"{node} receives the token and sees that it is missing a {choose_packet_noun(state)}.",
+            f"The token's seq is {token.seq}, but {node} only has {choose_packet_noun(state)}s up to {aru}.",
         ]
     return [f"{node} receives the token, so {_describe_right_to_send(state, nodeid)}."]
 
@@ -92,10 +97,10 @@ def _describe_retransmit_check(state: ClusterState, nodeid: int, check: totem.Re
         return [f"{node} has nothing to retransmit."]
     seq, visits = check.missing[0]
     if ProtocolRule.RETRANSMIT_LIST in state.missing_rules:
-        return [f"{node} is missing {name_unit(state)} {seq} but doesn't request it."]
+        return [f"{node} is missing {choose_packet_noun(state)} {seq} but doesn't request it."]
     progress = "" if visits == UNKNOWN else f" ({visits} so far)"
     return [
-        f"{node} is missing {name_unit(state)} {seq} but doesn't request it yet.",
+        f"{node} is missing {choose_packet_noun(state)} {seq} but doesn't request it yet.",
         f"It might just be late, so {node} waits for {get_miss_count(state)} token visits{progress}.",
     ]
 
@@ -146,14 +151,16 @@ def _explain_aru(state: ClusterState, visit: TokenVisit, passed: totem.TokenPass
         return [f"{format_node(state, visit.node)} has caught up, so it raises aru to {aru} and clears aru_addr."]
     has_sent = passed.seq > visit.received.seq
     if has_sent and aru == passed.seq:
-        return [f"The sender raises aru to {aru}. Any node that lacks {name_unit(state)} {aru} lowers it again."]
+        return [
+            f"The sender raises aru to {aru}. Any node that lacks {choose_packet_noun(state)} {aru} lowers it again."
+        ]
     is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, visit.received.ring_id) == aru
     if not is_held_back:
         return []
     lagging = format_node(state, passed.aru_addr)
     if passed.aru_addr == visit.node and aru < visit.received.aru:
-        return [f"{lagging} lowers aru to {aru}, because it is missing {name_unit(state)} {aru + 1}."]
-    return [f"aru stays at {aru} until {lagging} has {name_unit(state)} {aru + 1}."]
+        return [f"{lagging} lowers aru to {aru}, because it is missing {choose_packet_noun(state)} {aru + 1}."]
+    return [f"aru stays at {aru} until {lagging} has {choose_packet_noun(state)} {aru + 1}."]
 
 
 def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
@@ -237,5 +244,5 @@ def name_peer(state: ClusterState, nodeid: int) -> str:
 
 def name_messages(state: ClusterState, seqs: Sequence[int]) -> str:
     """Return a phrase such as `message 39` or `packets 39–44` for ascending sequence numbers."""
-    unit = name_unit(state)
+    unit = choose_packet_noun(state)
     return f"{pluralize(seqs, unit, f'{unit}s')} {format_seqs(seqs)}"

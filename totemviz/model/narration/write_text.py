@@ -9,7 +9,7 @@ from typing import NamedTuple
 from totemviz.events.events import DiskWrittenBack
 from totemviz.events.status import Part
 from totemviz.formatting import format_count, format_duration, pluralize
-from totemviz.model.narration.flow_text import name_unit
+from totemviz.model.narration.flow_text import choose_packet_noun
 from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
 from totemviz.model.narration.token_text import name_peer
 from totemviz.model.state.cluster import ClusterState
@@ -96,7 +96,7 @@ def _describe_queueing(step: _Step) -> list[str]:
 
 def _describe_sending(step: _Step) -> list[str]:
     peer = name_peer(step.state, step.write.node)
-    unit = name_unit(step.state)
+    unit = choose_packet_noun(step.state)
     sent = f"{step.node_label} has the token and multicasts {unit} {step.change.seq} to all {peer}s."
     changes = step.state.write_tracker.find_changes_in_packet(step.node.ring_id, step.change.seq)
     effect = f"carries {len(changes)} changes" if len(changes) > 1 else _describe_operation(step.write, step.change)

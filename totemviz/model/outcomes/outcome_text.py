@@ -241,9 +241,9 @@ class _Outcome:
             yield f"{who} delivered {messages}{self._describe_order(nodeids, sent_count)}"
         else:
             yield f"no node delivered more than {max(delivered.values(), default=0)} of the {sent_count} messages"
-        if (burst := self._experiment.burst) and burst.packets and self._experiment.is_brief:
+        if (burst := self._experiment.burst) and self._experiment.test_packets and self._experiment.is_brief:
             fcc = f"fcc peaked at {burst.peak_fcc} of {get_window_size(self._state)} packets"
-            yield f"they took {format_count(burst.packets, 'packet')}"
+            yield f"they filled {format_count(self._experiment.test_packets, 'packet')}"
             yield f"{fcc}, and backlog at {burst.peak_backlog}"
 
     def _describe_order(self, nodeids: list[int], sent_count: int) -> str:

@@ -266,7 +266,7 @@ class FaultMenuEntry(NamedTuple):
 
 
 def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
-    """Return up to four common actions for a node's current state, with any repairs first.
+    """Return up to five common actions for a node's current state, with any repairs first.
 
     Each action can run with its `default` input.
     """
@@ -275,9 +275,12 @@ def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
     has_lost_all_peers = bool(links) and all(link is not None and link.cut for link in links)
     is_at_fault = state.spans.get_state(nodeid, Part.NETWORK) is not State.OK  # Its only peer might be isolated.
     network = _RECONNECT if has_lost_all_peers and is_at_fault else _find_entry(do.CutLinks)
+    has_cut_link = any(link.cut for link in state.links.values())
+    link_repairs = [_find_entry(do.RestoreLinks)] if has_cut_link and network is not _RECONNECT else []
     if node.is_powered_off:
-        return [_find_entry(do.StartNode), network]
+        return [*link_repairs, _find_entry(do.StartNode), network]
     actions = [
+        *link_repairs,
         _find_entry(do.CutPower),
         network,
         _find_entry(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
@@ -306,7 +309,7 @@ def list_bursts(state: ClusterState, nodeid: int) -> dict[str, list[Intervention
 def choose_default_node(state: ClusterState) -> int:
     """Return the ID of the first node that needs a repair, or else of the last node. There must be a node."""
     for nodeid in sorted(state.nodes):
-        if any(action.is_repair for action in list_node_faults(state, nodeid)):
+        if any(action.is_repair and action.needs_node for action in list_node_faults(state, nodeid)):
             return nodeid
     return max(state.nodes)
 

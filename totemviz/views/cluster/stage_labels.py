@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from totemviz.events.events import UNKNOWN
 from totemviz.formatting import format_count, pluralize
-from totemviz.model.narration.flow_text import name_unit
+from totemviz.model.narration.flow_text import choose_packet_noun
 from totemviz.model.narration.formatting import (
     format_aru,
     format_node,
@@ -70,12 +70,12 @@ def _label_receive(token: totem.TokenReceived) -> Iterator[Label]:
 
 def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked) -> Iterator[Label]:
     if check.resent:
-        yield _label_messages("resends", Tone.DATA, "resends", check.resent, name_unit(state))
+        yield _label_messages("resends", Tone.DATA, "resends", check.resent, choose_packet_noun(state))
     if check.requested:
-        yield _label_messages("missing", Tone.PROBLEM, "requests", check.requested, name_unit(state))
+        yield _label_messages("missing", Tone.PROBLEM, "requests", check.requested, choose_packet_noun(state))
     elif check.missing:
         seq, miss_count = check.missing[0]
-        yield _label_messages("missing", Tone.PROBLEM, "missing", [seq], name_unit(state))
+        yield _label_messages("missing", Tone.PROBLEM, "missing", [seq], choose_packet_noun(state))
         # A node requests a message only after the message has been missing for several token visits.
         if miss_count != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules:
             laps = format_count(max(1, get_miss_count(state) - miss_count), "lap")
@@ -93,7 +93,7 @@ def _is_token_at_node(state: ClusterState, nodeid: int) -> bool:
 def _label_multicast(state: ClusterState, visit: TokenVisit, multicast: totem.MessagesMulticast) -> Iterator[Label]:
     nodeid = visit.node
     seqs = multicast.seqs
-    if seqs and name_unit(state) == "packet":
+    if seqs and choose_packet_noun(state) == "packet":
         yield create_label("sends", Tone.DATA, f"sends {format_count(len(seqs), 'packet')}")
     elif seqs:
         yield _label_messages("sends", Tone.DATA, "sends", seqs)

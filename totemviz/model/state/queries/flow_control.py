@@ -37,6 +37,12 @@ def get_burst(state: ClusterData) -> Burst | None:
     return state.experiment.burst if state.experiment else None
 
 
+def count_unqueued(state: ClusterData, nodeid: int) -> int:
+    """Return the number of messages of a burst that have yet to enter a node's send queue."""
+    burst = get_burst(state)
+    return burst.unqueued.get(nodeid, 0) if burst and nodeid in burst.unsent else 0
+
+
 def is_burst_step(state: ClusterData) -> bool:
     """Return whether the current token visit is one of those that stand for a burst."""
     burst = get_burst(state)

@@ -54,6 +54,8 @@ class Experiment(msgspec.Struct, frozen=True):
     """The longest time that the token took from one node to the next."""
     delivered: dict[int, int] = {}
     """The number of test messages that each node has delivered, by node ID."""
+    test_packets: int = 0
+    """The number of packets that have carried test messages."""
     burst: Burst | None = None
     """The latest burst of test messages, unless a single message has followed it."""
 

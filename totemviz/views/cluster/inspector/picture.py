@@ -2,7 +2,7 @@
 
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.multicast_dissector import decode_if_valid
-from totemviz.model.narration.flow_text import name_unit
+from totemviz.model.narration.flow_text import choose_packet_noun
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.packet_fields import read_fields
 from totemviz.model.state.records.multicasts import MulticastProgress
@@ -150,7 +150,7 @@ class Inspector:
         message = state.multicasts.find_by_event(packet.id)
         is_wrapped = mcast.encapsulated == wire.ENCAPSULATED
         is_resent = message is not None and message.send_event_ids[0] != packet.id and not is_wrapped
-        name = f"{name_unit(state)} {mcast.seq}"
+        name = f"{choose_packet_noun(state)} {mcast.seq}"
         title = f"● {name} {'resent by' if is_resent else 'from'} {format_node(state, packet.body.source)}"
         self._add_heading(title, self._scene.get_sender_tone(mcast.system_from), mcast.ring_id)
         is_shown = {
