@@ -43,7 +43,7 @@ def describe_queued_burst(state: ClusterState, burst: Burst) -> list[str]:
     senders = f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'queues', 'queue')}"
     messages = format_count(sum(state.nodes[nodeid].queue for nodeid in nodeids), "message")
     packets = format_count(sum(state.nodes[nodeid].queued_packets for nodeid in nodeids), "packet")
-    size = f" of {burst.size_kib} KiB" if burst.size_kib else ""
+    size = f" of {burst.size_kib} KiB each" if burst.size_kib else ""
     sentences = [f"{senders} {messages}{size}, packed into {packets}."]
     if unqueued := sum(count_unqueued(state, nodeid) for nodeid in nodeids):
         sentences.append(f"Corosync accepts no more for now, so {format_count(unqueued, 'message')} must wait.")

@@ -41,7 +41,7 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
         token_seq: The token's own counter, which each visit increments, so that duplicates can be detected.
         aru: The "all received up to" sequence number, which a node that is missing messages lowers.
         aru_addr: The ID of the node that lowered `aru`, or 0.
-        backlog: The number of messages that are waiting in the send queues of all members.
+        backlog: The number of packets that the members had in their send queues before they last sent.
         fcc: The number of messages that were sent during the last rotation, for flow control.
         retrans_flg: 1 while a member still has messages of the old ring to send in RECOVERY, and otherwise 0.
         rtr: The retransmit requests, as (ring ID, sequence number) pairs.

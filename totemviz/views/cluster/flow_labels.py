@@ -29,15 +29,16 @@ def format_gauge(value: int, maximum: int, width: int) -> str:
 def label_queue(node: NodeSnapshot) -> Label:
     """Return the label of a send queue that isn't empty."""
     if node.queue == 1:
-        return create_label("send_queue", Tone.DATA, "send queue ■ 1", "■ 1 queued", "1 queued", term="send queue")
+        wordings = ["send queue ■ 1 message", "queue ■ 1 message", "■ 1 message", "■ 1 msg"]
+        return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
     length = describe_queue(node)
     bar = "■" * max(1, min(math.ceil(node.queued_packets / _PACKETS_PER_SQUARE), _MAX_SQUARES))
     if node.queued_packets > 1:
         packets = format_count(node.queued_packets, "packet")
         wordings = [f"{name} {packets}" for name in (f"send queue {bar}", f"queue {bar}", "send queue", bar)]
-        wordings.append(packets)
+        wordings += [f"■ {packets}", f"■ {node.queued_packets} pkts"]
     else:
-        wordings = [length, f"queue {bar} {node.queue} messages", f"{node.queue} msgs"]
+        wordings = [length, f"queue {bar} {node.queue} messages", f"■ {node.queue} msgs"]
     return create_label("send_queue", Tone.DATA, f"send queue {bar} {length}", *wordings, term="send queue")
 
 
