@@ -21,6 +21,7 @@ from totemviz.activities.lessons.runner import LessonRun
 from totemviz.activities.lessons.task_solver import complete_phase
 from totemviz.events.events import GuestStopped, NodeFenced
 from totemviz.explain.report import build_explain_report
+from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.session.export.logfiles import write_logs
 from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
@@ -111,6 +112,23 @@ def test_one_way_cut_forms_memberships_and_then_fences_one_node_after_the_other(
     viewer = session.create_viewer()
     viewer.seek(resets[0].id, resets[0].time_ns + SECOND)
     assert "first" not in read_headline(viewer), "one node has already been reset"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", mark_all_but({"diagnose"}, ["diagnose", "challenge-1"], pytest.mark.nightly))
+def test_feedback_for_the_hung_disk_quotes_the_times_of_the_run(name: str, tmp_path: Path) -> None:
+    run = LessonRun.open(find_lesson(name).for_attempt(0))
+    state = run.session.cursor.state
+    epoch_s = run.lesson.scenario.start.epoch_s
+    paths = write_logs(run.session.timeline, tmp_path, epoch_s, since_ns=STARTUP_NS)
+    lines = [line for path in paths for line in path.read_text(encoding="utf-8").splitlines()]
+    link = next(line for line in lines if "host: 2 link: 0 is down" in line)
+    status = render_ha_manager_status(state.nodes[1], state.files.get_tree(1), epoch_s)
+    lrm = next(line for line in status if line.startswith("lrm pve2"))
+    find_times = re.compile(r"\d\d:\d\d:\d\d").findall
+    feedback = [find_times(choice.because) for choice in run.question.choices if not choice.right]
+    assert feedback == [find_times(lrm) + find_times(link)] * 4
+    assert "power" not in describe_missing_response(state.nodes[2], state.spans)
 
 
 def find_stems(text: str) -> set[str]:

@@ -13,12 +13,14 @@ import msgspec
 
 from totemviz.activities.event_patterns import EventMatcher, EventPattern
 from totemviz.activities.lessons.repairs import Repair
+from totemviz.events.actions import describe_past_action
 from totemviz.events.events import Event, Intervened
 from totemviz.events.status import State
 from totemviz.events.timeline import Timeline
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.why import Topic, explain, find_topic
 from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_sentence, format_wall_time
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import SECOND, Duration
@@ -54,6 +56,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         beside: The names of the other variants whose answers are offered as wrong choices.
         call: The problem report that the learner receives.
         cause: The answer to the question about the cause.
+        clue: The deciding evidence, which follows the feedback for each wrong cause, or "".
         fix: The answer to the question about the fix.
         asks_fix: Whether the learner has to choose the fix. If false, the lesson simply states the fix.
         because: The reason why the fix works.
@@ -73,6 +76,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     beside: tuple[str, ...]
     call: str
     cause: VariantAnswer
+    clue: str = ""
     fix: VariantAnswer
     asks_fix: bool = True
     because: str
@@ -115,6 +119,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         history.update()
         cursor = Cursor(timeline)
         cursor.move_to(0)
+        name_nodes = Phraser(history.names, history.end_ns).name_nodes
         lines_by_event_id = {}
         for topic in self._list_topics(history):
             for reason in explain(history, cursor, topic):
@@ -123,7 +128,9 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
                 is_countdown = reason.tile is not None and reason.tile.span.state is State.WATCHDOG_OVERDUE
                 if reason.event is not None and is_major and not is_countdown:
                     time = format_wall_time(cursor.state, reason.event.time_ns)[: len("HH:MM:SS")]
-                    sentence = format_sentence(reason.text, history.names.values())
+                    body = reason.event.body
+                    text = describe_past_action(body, name_nodes) if isinstance(body, Intervened) else reason.text
+                    sentence = format_sentence(text, history.names.values())
                     lines_by_event_id[reason.event.id] = f"- {time} {sentence}"
         return "\n".join(lines_by_event_id[event_id] for event_id in sorted(lines_by_event_id))
 

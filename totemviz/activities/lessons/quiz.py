@@ -177,8 +177,9 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         right = QuizChoice(variant.get_answer(self.of).text, right=True)
         other_answers = (other.get_answer(self.of) for other in distractors)
         feedback_by_text = {answer.text: answer.unless for answer in other_answers if answer.text != right.text}
-        choices = (right, *(QuizChoice(text, feedback) for text, feedback in feedback_by_text.items()))
-        return msgspec.structs.replace(self, choices=choices)
+        clue = variant.clue if self.of == "cause" else ""
+        wrong = (QuizChoice(text, f"{feedback} {clue}".strip()) for text, feedback in feedback_by_text.items())
+        return msgspec.structs.replace(self, choices=(right, *wrong))
 
     def with_shuffled_choices(self, rng: Random, correct_index: int) -> Question:
         """Return a copy with shuffled choices. If all choices are node letters, they are sorted instead.

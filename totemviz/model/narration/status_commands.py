@@ -27,13 +27,11 @@ _INACTIVE_SERVICE_STATES = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceSt
 
 def describe_missing_response(node: NodeSnapshot, spans: SpanLog) -> str:
     """Return why the status commands print nothing on a node, or "" if they work."""
-    if node.is_powered_off:
-        return f"{node.info.name} doesn't respond, because it is powered off or booting."
     stall = find_stall(spans, node.info.nodeid, Part.PMXCFS)
+    if node.is_powered_off or (stall and stall.state is State.FROZEN):  # An admin can't tell these apart.
+        return f"{node.info.name} doesn't respond."
     if stall is None:
         return ""
-    if stall.state is State.FROZEN:
-        return f"{node.info.name} doesn't respond."
     return f"Status commands hang, because pmxcfs on {node.info.name} doesn't respond."
 
 
