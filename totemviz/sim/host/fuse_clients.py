@@ -105,7 +105,7 @@ class FuseClients:
 
         `path` can be absolute or relative to /etc/pve. With `replace`, a temporary file is written and then renamed.
         """
-        path = self._resolve_path(nodeid, path)
+        path = self.resolve_path(nodeid, path)
         read_file = self.hosts[nodeid].read_file
         if replace:
             program = pve_commands.save_file(path, f"{path}.tmp.{self._user_write_count + 1}", content)
@@ -123,8 +123,8 @@ class FuseClients:
             to: The new path for a rename, and otherwise "".
             cause: The ID of the event that caused this call.
         """
-        path = self._resolve_path(nodeid, path)
-        call = pve_commands.SystemCall(operation, path, self._resolve_path(nodeid, to) if to else "")
+        path = self.resolve_path(nodeid, path)
+        call = pve_commands.SystemCall(operation, path, self.resolve_path(nodeid, to) if to else "")
         self.run(nodeid, path, pve_commands.run_single_call(call), cause)
 
     def run(
@@ -156,7 +156,7 @@ class FuseClients:
         self._running.append(client)
         self._resume(client, cause)
 
-    def _resolve_path(self, nodeid: int, path: str) -> str:
+    def resolve_path(self, nodeid: int, path: str) -> str:
         """Return a path relative to /etc/pve, with the node's symbolic links resolved."""
         path = path.removeprefix("/etc/pve").strip("/")
         pmxcfs = self.hosts[nodeid].pmxcfs
