@@ -57,3 +57,10 @@ def test_note_of_the_lesson_has_the_assumptions_and_the_risk(disk: str, speed: i
     note = describe_disk(create_chain(disk))
     assert all(fact in note for fact in ("ext4", f"{speed} MB/s", "write-ahead log"))
     assert ("fenced" in note) == ("other timing" in note) == can_fence
+
+
+def test_note_quotes_the_hang_of_the_run_that_was_fenced() -> None:
+    chain = create_chain("usb-stick")
+    first, *_, fenced = chain.runs
+    assert (first.outcome.fenced, fenced.outcome.fenced) == ((), ("pve3",))
+    assert all(format_duration(run.longest_hang_ns) in describe_disk(chain) for run in (first, fenced))

@@ -115,8 +115,9 @@ def _describe_harm(chain: Chain) -> str:
         return "/etc/pve didn't hang."
     wait = format_duration(first.longest_wait_ns or 0)
     clause = f"A write took {wait}" if first.has_writes else f"/etc/pve hung for {wait}"
-    if is_fenced(chain):
-        return f"{clause}. With other timing, the node was fenced."
+    if fenced := next((run for run in chain.runs if run.outcome.fenced), None):
+        fenced_wait = format_duration(fenced.longest_wait_ns or 0)
+        return f"{clause}. With other timing, the wait was {fenced_wait}, and the node was fenced."
     worst = format_duration(worst_ns)
     return f"{clause}." if worst == wait else f"{clause} ({worst} in the worst run)."
 
@@ -141,7 +142,7 @@ def describe_assumptions(chain: Chain) -> str:
     return f"This assumes {join_with_and(assumptions)}."
 
 
-def describe_doubt(chain: Chain) -> str:
+def describe_caveat(chain: Chain) -> str:
     """Return what else could make a disk's verdict too favorable, or ""."""
     disk = get_disk(chain)
     if _is_built_in(disk):

@@ -5,7 +5,7 @@ from functools import partial
 
 from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.dial import Dial
-from totemviz.activities.dials.disks import describe_assumptions, describe_doubt, describe_verdict, is_fenced
+from totemviz.activities.dials.disks import describe_assumptions, describe_caveat, describe_verdict, is_fenced
 from totemviz.activities.dials.dominoes import FENCING_STATES, DialRun, Domino
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.events.state_table import get_rank, get_row
@@ -219,7 +219,7 @@ def choose_note(experiment: DialExperiment) -> str:
     model = f"{chain.model.value.capitalize()} model:" if len(experiment.chains) > 1 else ""
     if experiment.dial.file.disk_verdicts:
         omissions = Caveats(not_modeled=chain.runs[0].caveats.not_modeled).describe() if chain.runs else ()
-        return " ".join(filter(None, [model, describe_disk(chain), describe_doubt(chain), *omissions]))
+        return " ".join(filter(None, [model, describe_disk(chain), describe_caveat(chain), *omissions]))
     sentences = list(iter_warnings(chain))
     if sentences:
         sentences.insert(0, model)

@@ -26,7 +26,7 @@ from totemviz.units import SECOND
 
 DISK_DIAL = "system-disk"
 """The name of the dial whose results the disk race shows."""
-SLOW_DISK = "40 fsyncs/s and 5 MB/s"
+SLOW_DISK = "1000 fsyncs/s and 5 MB/s"
 """A disk that is slow enough to cause its node to be fenced."""
 NOTICEABLE_WAIT_NS = SECOND // 2
 MIN_WATCHING_NS = 4 * SECOND
