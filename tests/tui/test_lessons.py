@@ -344,7 +344,7 @@ def count_values(user: User, value: str) -> dict[str, int]:
 async def test_boxes_stay_in_place_as_they_are_revealed(size: tuple[int, int]) -> None:
     async with drive(open_lesson("parts-of-a-node"), size) as user:
         pictures = []
-        while user.workspace.lesson.index < 2:  # The third step replaces some of the boxes.
+        while not user.workspace.lesson.finished:
             pictures.append(locate_boxes(user))
             await finish_phase(user)
     assert all(earlier <= later for earlier, later in pairwise(pictures))

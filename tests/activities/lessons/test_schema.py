@@ -9,6 +9,7 @@ from totemviz.activities.catalog import find_lesson, load_all_lessons
 from totemviz.activities.lessons.loader import parse_lesson
 from totemviz.activities.lessons.schema import LessonError
 from totemviz.activities.tracks import COURSE_ORDER
+from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 
 DATA = Path(__file__).parent / "data"
 VALID_LESSON = (DATA / "valid_lesson.toml").read_text(encoding="utf-8")
@@ -82,3 +83,8 @@ def test_catalog_finds_lessons_by_name() -> None:
 @pytest.mark.slow
 def test_every_lesson_is_in_exactly_one_track() -> None:
     assert sorted(COURSE_ORDER) == sorted(load_all_lessons())
+
+
+def test_hung_disk_states_the_time_from_the_expiry_to_the_reset() -> None:
+    step = next(step for step in find_lesson("hung-disk").steps if step.title == "Turn on HA")
+    assert f" {RESET_AFTER_EXPIRY_S} s" in step.why

@@ -34,7 +34,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         step_titles: The titles of the steps, which identify them after an edit of the lesson.
         revision: The revision of the lesson that the saved run belongs to.
         fewest_moves: For a level of "Break the protocol," the length of the learner's shortest solution. Otherwise 0.
-        is_spread: The argument of `Lesson.with_shuffled_choices` that gives the order to which `predictions` refer.
+        is_spread: Whether `predictions` refer to the balanced order of the choices.
     """
 
     completed_steps: int
