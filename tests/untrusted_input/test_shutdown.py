@@ -106,7 +106,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
         with suppress(OSError):
             (tmp_path / "state" / "filler").write_bytes(bytes(65536))
         with PtyProcess() as terminal:
-            terminal.wait_until_shown("measured model")
+            terminal.wait_until_shown("three nodes")
             terminal.wait_until_hidden(BOOTING_NOTICE)
             terminal.press("w")
             terminal.wait_for_output("being saved")
@@ -216,9 +216,9 @@ def test_ctrl_z_suspends_app_until_fg():
     with PtyShell() as terminal:
         for keys, expected in [
             (f"TERM=dumb {shlex.join(PtyProcess.PROGRAM)}\r", "(TERM=dumb) can't display"),
-            (f"{shlex.join(PtyProcess.PROGRAM)}\r", "measured model"),
+            (f"{shlex.join(PtyProcess.PROGRAM)}\r", "three nodes"),
             ("\x1a", "Stopped"),
-            ("fg\r", "measured model"),
+            ("fg\r", "three nodes"),
             ("q", LEAVE_ALTERNATE_SCREEN),
         ]:
             terminal.press(keys)

@@ -20,6 +20,8 @@ from totemviz.protocols.totem.effects import TokenPassed
 
 def choose_packet_noun(state: ClusterState) -> str:
     """Return the noun for what has a sequence number. It is `message` as long as a packet is simply one message."""
+    if state.is_recorded:  # Its steps follow one number through busy and quiet visits, so the noun must not change.
+        return "message"
     visit = state.visit
     if get_burst(state) or (visit and find_send_limit(state, visit) is not SendLimit.QUEUE):
         return "packet"
