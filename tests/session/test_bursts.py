@@ -83,6 +83,7 @@ def test_messages_that_do_not_fit_in_the_send_queue_are_counted() -> None:
 
 def test_step_names_the_queue_that_backlog_counts() -> None:
     assert "had 22 packets" in list_headlines(start_burst(1))[3]
+    assert "from 39 to 78 packets" in list_headlines(start_burst(1, 2, 3))[3]
 
 
 def test_bursts_continue_the_numbers_of_earlier_messages() -> None:

@@ -178,6 +178,13 @@ def test_every_node_offers_to_repair_cut_links_first(side: tuple[int, ...], defa
     assert choose_default_node(state) == default_node
 
 
+def test_node_offers_its_own_repair_before_that_of_the_links() -> None:
+    session = started(Scenario(cluster=ClusterSpec(nodes=5)))
+    session.intervene(do.CutLinks(nodes=(1, 2)))
+    session.intervene(do.CutPower(node=3))
+    assert [entry.kind for entry in list_node_faults(session.cursor.state, 3)[:2]] == [do.StartNode, do.RestoreLinks]
+
+
 @pytest.mark.parametrize("term", ["merge", "rejoin"])
 def test_search_finds_the_repair_of_a_partition(term: str) -> None:
     assert do.RestoreLinks in [entry.kind for entry in ALL_FAULTS if entry.contains([term], "")]

@@ -98,14 +98,19 @@ def describe_burst_visit(state: ClusterState, burst: Burst, visit: TokenVisit, p
     if burst.folded:
         skipped = format_count(burst.folded, "similar visit")
         counts = f"This step skipped {skipped}. fcc is {passed.fcc}, and backlog is {backlog}."
-    elif len(burst.shown) == 2 and visit.multicast and visit.multicast.count:  # The picture shows a shorter queue.
-        queued = format_count(visit.multicast.count + visit.multicast.queued, "packet")
-        reason = f"{format_node(state, visit.node)} had {queued} before it sent"
+    elif len(burst.shown) == 2 and _is_only_sender(visit, passed):  # The picture shows a shorter queue.
+        reason = f"{format_node(state, visit.node)} had {backlog} before it sent"
         counts = f"fcc is {passed.fcc}. backlog is now {passed.backlog}, because {reason}."
     else:
         fcc = _describe_change(visit.received.fcc, passed.fcc)
         counts = f"fcc {fcc}, and backlog {_describe_change(visit.received.backlog, passed.backlog)}."
     return [describe_sending(state, visit), counts]
+
+
+def _is_only_sender(visit: TokenVisit, passed: TokenPassed) -> bool:
+    """Return whether a node has sent packets in a visit, and its queue makes up the whole backlog."""
+    sent = visit.multicast
+    return sent is not None and sent.count > 0 and sent.count + sent.queued == passed.backlog
 
 
 def _describe_change(old: int, new: int) -> str:

@@ -266,7 +266,7 @@ class FaultMenuEntry(NamedTuple):
 
 
 def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
-    """Return up to five common actions for a node's current state, with any repairs first.
+    """Return up to five common actions for a node's current state, with any repairs first, led by its own.
 
     Each action can run with its `default` input.
     """
@@ -278,16 +278,15 @@ def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
     has_cut_link = any(link.cut for link in state.links.values())
     link_repairs = [_find_entry(do.RestoreLinks)] if has_cut_link and network is not _RECONNECT else []
     if node.is_powered_off:
-        return [*link_repairs, _find_entry(do.StartNode), network]
+        return [_find_entry(do.StartNode), *link_repairs, network]
     actions = [
-        *link_repairs,
         _find_entry(do.CutPower),
         network,
         _find_entry(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
         _SEND if node.corosync_alive else _find_entry(do.StartNode),
     ]
     repairs = [action for action in actions if action.is_repair]
-    return repairs + [action for action in actions if not action.is_repair]
+    return repairs + link_repairs + [action for action in actions if not action.is_repair]
 
 
 def list_bursts(state: ClusterState, nodeid: int) -> dict[str, list[Intervention]]:
