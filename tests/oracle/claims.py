@@ -61,7 +61,8 @@ def check_no_false_recovery(frame: Frame) -> Iterator[str]:
         return
 
     def is_about_recovery(text: str) -> bool:
-        return bool(_RECOVERY.search(text) and doomed & _read_nodes(frame, text))
+        subjects, _, _ = text.partition(", without ")
+        return bool(_RECOVERY.search(text) and doomed & _read_nodes(frame, subjects))
 
     headline = " ".join(frame.headline)
     trail = frame.scene.trail
