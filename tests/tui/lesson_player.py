@@ -79,7 +79,7 @@ async def play_live_task(user: User, on_frame: Callable[[], object] = lambda: No
     index = run.index
     goal = run.step.live.until
     if goal is Goal.FENCED:
-        await user.press("x", "tab")
+        await user.press("x")
         await user.submit("5")
         await user.wait_until(lambda: not run.is_at_task(index))
         await user.settle()

@@ -413,9 +413,9 @@ async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
         assert not re.search(r"avoid|\d\.\d s", user.text)
         await user.press("x", "x")
         assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
-        await user.press("enter", "x", "enter", "enter")
+        await user.press("enter", "x", "enter")
         await user.wait_until(lambda: lesson.guide.near_miss_text)  # The prefilled disk isn't a solution.
-        await user.press("x", "tab", "backspace", "enter")
+        await user.press("x", "backspace", "enter")
         assert isinstance(user.app.screen, PromptDialog), "the write speed is required"
         await user.submit("500")
         await user.wait_until(lambda: user.app.screen.experiment.chain.is_final)
