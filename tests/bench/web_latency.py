@@ -119,7 +119,7 @@ def main() -> None:
             painted_ms = user.page.evaluate("performance.getEntriesByName('first-contentful-paint')[0].startTime")
             print(f"page: lesson, {visit} visit {spent}; the first text appears after {painted_ms:.0f} ms")
             time.sleep(15)  # Give the browser and the service worker time to fill their caches.
-        run_command(user, ["run"], "receives the token")
+        run_command(user, ["run"], "nodes pass a token")
         print(f"page: key to frame {measure_key_latency_ms(user):.0f} ms (median of {KEY_PRESSES})")
         print(f"page: tap to sentence {measure_tap_latency_ms(user):.0f} ms (median of {KEY_PRESSES})")
         for duration, end_text in IDLE_RUNS.items():

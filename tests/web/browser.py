@@ -120,6 +120,10 @@ class BrowserUser:
             assert time.monotonic() < deadline_s, f"none of {texts} appeared in:\n{self.visible_text}"
             time.sleep(0.1)
 
+    def wait_for_sandbox(self) -> None:
+        """Wait until a cluster has started. It has the opening headline, unless it was resumed or has a notice."""
+        self.wait_for_text("nodes pass a token", "receives the token")
+
     def wait_for_footer(self, text: str) -> None:
         """Wait until the terminal has grown into the space of the start menu, and its last row has the text."""
         self.page.wait_for_selector("#menu", state="hidden")

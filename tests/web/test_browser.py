@@ -105,7 +105,7 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
             user.page.goto("about:blank")
             user.page.goto("#play")
             user.page.click("#menu >> text=Step through the token")
-            user.wait_for_text("receives the token")
+            user.wait_for_sandbox()
             user.page.evaluate(WATCH_TOKEN_JS)
             for _ in range(max_presses):
                 user.press("ArrowRight")
@@ -121,7 +121,7 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
 def check_two_futures_are_compared_packet_by_packet(user: BrowserUser) -> None:
     user.page.goto("#play")
     user.page.click("#menu >> text=Step through the token")
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     user.press("m", "ArrowRight", "ArrowRight", "ArrowRight")
     user.wait_for_text("multicasts message")
     user.press("d", "2", "Enter")
@@ -177,7 +177,7 @@ def test_saved_file_is_downloaded_under_its_name_from_any_directory(site: Path) 
     with open_site(site, (1280, 800), uses_keyboard=True) as user:
         user.page.goto("#run")
         user.page.wait_for_selector(".running #terminal:focus-within")
-        user.wait_for_text("receives the token")
+        user.wait_for_sandbox()
         for name in ("my timeline", "~/home.svg", "/tmp/elsewhere.svg", "my timeline"):
             user.run_command("export the timeline")
             user.wait_for_text("File name")
@@ -231,7 +231,7 @@ def test_site_fits_a_small_phone(site: Path) -> None:
     with open_site(site, (390, 664), has_webgl=True) as user:
         user.page.goto(".")
         user.page.tap("text=Open the simulator")
-        user.wait_for_text("receives the token")
+        user.wait_for_sandbox()
         for target in "pve1", "◆":
             check_menu_leaves_the_ring_visible(user, target)
         user.page.goto("#lesson=token")
@@ -248,7 +248,7 @@ def check_buttons_drop_a_packet_and_switch_the_picture(user: BrowserUser) -> Non
     page = user.page
     page.goto("#run")
     page.wait_for_selector(FREE_PLAY_SELECTOR)
-    user.wait_for_text("tap a node")
+    user.wait_for_text("Press Send message")
     check_buttons_fit_a_finger(user, "#toolbar")
     page.tap("#toolbar >> text=Ring/rack")
     user.wait_for_text("pmxcfs")
@@ -386,7 +386,7 @@ def check_experiments_on_a_phone(user: BrowserUser) -> None:
         page.tap(f"#dialog >> text={entry}")
         page.wait_for_selector("#dialog", state="hidden")
 
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     choose("pve1", "Send a message")
     choose("pve3", "Send a message")
     wait_until(
@@ -431,7 +431,7 @@ def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
     page.tap("#dialog >> text=start")
     page.tap("#dialog >> text=Start without the faults")
     page.wait_for_selector("#dialog", state="hidden")
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     page.tap("#toolbar >> text=Ring/rack")
     user.wait_for_text("QDevice")
     assert "pve2" in user.visible_text and "pve3" not in user.visible_text

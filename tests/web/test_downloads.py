@@ -99,7 +99,7 @@ def test_sandbox_waits_for_the_later_bundle_only_when_it_needs_it(user: BrowserU
     page = user.page
     network.fail("later.bundle")
     page.goto("#run")
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     user.press("m", "m", "m")
     user.wait_for_text("packs small messages")  # Otherwise, this headline would pass for the first step.
     user.step_until("multicasts")

@@ -191,13 +191,13 @@ def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserU
     wait_for_address(user, "#checkup")
     user.press("x")
     user.wait_for_text("5 nodes ▾")
-    user.wait_for_text("receives the token")  # Keys are ignored while the cluster boots.
+    user.wait_for_sandbox()  # Keys are ignored while the cluster boots.
     user.press("x", "Enter")
     user.wait_for_text("Action: cut the power")
     page.goto("#play")
     page.wait_for_selector("#menu")
     page.goto("#run")
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     assert "pve5" not in user.visible_text
     page.click("#resume-link")
     user.wait_for_text("enter resume")
@@ -205,7 +205,7 @@ def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserU
     user.press("Escape")
     page.click("#menu >> text=Step through the token")
     wait_for_address(user, "#run")
-    user.wait_for_text("receives the token")  # The address can change while the terminal still shows the old dialog.
+    user.wait_for_sandbox()  # The address can change while the terminal still shows the old dialog.
     page.click("#resume-link")  # The link also works a second time.
     user.wait_for_text("enter resume")
     user.press("Enter")
@@ -236,7 +236,7 @@ def test_address_names_the_screen_and_back_returns_to_it(user: BrowserUser) -> N
     wait_for_address(user, "#dial=packet-loss")
 
     page.goto("#run")
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     user.press("m")
     page.click("[data-command=share]")
     user.wait_for_text("#run=")
@@ -267,7 +267,7 @@ def test_bad_link_opens_a_menu_with_a_message(user: BrowserUser) -> None:
     user.check_accessibility()
     page.click("#menu >> text=Step through the token")
     page.wait_for_selector("#status:empty", state="attached")
-    user.wait_for_text("receives the token")
+    user.wait_for_sandbox()
     check_chosen_theme_stays_until_the_switch_replaces_it(user)
 
 
