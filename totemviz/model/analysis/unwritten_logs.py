@@ -2,7 +2,8 @@
 
 While a disk is unresponsive, the lines wait in memory. They are written if the disk recovers, and are lost if the node
 is reset or turned off first. A disk with I/O errors loses them immediately. A slow disk only delays them, and a full
-disk still takes them, because journald allocates its files in advance.
+disk still takes them, because journald allocates 8 MiB at a time (`journal-file.c: FILE_SIZE_INCREASE`). This assumes
+that enough of that space is left.
 """
 
 from totemviz.events.events import EventId

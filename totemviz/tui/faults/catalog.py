@@ -284,9 +284,9 @@ def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
         network,
         _find_entry(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
         _SEND if node.corosync_alive else _find_entry(do.StartNode),
+        *link_repairs,
     ]
-    repairs = [action for action in actions if action.is_repair]
-    return repairs + link_repairs + [action for action in actions if not action.is_repair]
+    return sorted(actions, key=lambda action: not action.is_repair)
 
 
 def list_bursts(state: ClusterState, nodeid: int) -> dict[str, list[Intervention]]:
