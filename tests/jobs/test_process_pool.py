@@ -20,15 +20,19 @@ def test_only_the_children_avoid_importing_from_the_current_directory(monkeypatc
 KILLED_PROGRAM = """
 import os, signal, time
 from totemviz.jobs.process_pool import open_process_pool
+def kill_program(pid):
+    os.kill(pid, signal.SIGKILL)
+    time.sleep(100)
+def open_inner_pool(pid):
+    with open_process_pool(1) as pool:
+        pool.submit(kill_program, pid).result()
 with open_process_pool(2) as pool:
-    pool.submit(time.sleep, 100)
-    pool.submit(int).result()
-    os.kill(os.getpid(), signal.SIGKILL)
+    pool.submit(open_inner_pool, os.getpid()).result()
 """
 
 
-@pytest.mark.needs("unix")
-def test_busy_and_idle_children_end_if_the_parent_is_killed():
+@pytest.mark.needs("linux")
+def test_children_and_their_children_end_if_the_parent_is_killed():
     command = [sys.executable, "-c", KILLED_PROGRAM]
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as parent:
         try:

@@ -5,6 +5,7 @@ import os
 import signal
 import sys
 import threading
+import warnings
 from collections.abc import Iterator
 from concurrent.futures import Executor
 from contextlib import contextmanager, redirect_stderr, suppress
@@ -12,6 +13,14 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
+
+_WATCHER_NAME = "parent watcher"
+"""The name of a child's thread that only waits for a pipe, and therefore holds no lock during a fork."""
+
+
+def can_fork() -> bool:
+    """Return whether a pool's processes start as copies of this one, which is safe only without other threads."""
+    return sys.platform == "linux" and sum(thread.name != _WATCHER_NAME for thread in threading.enumerate()) == 1
 
 
 def count_cpus() -> int:
@@ -28,9 +37,8 @@ def open_process_pool(size: int) -> Iterator[Executor]:
     import multiprocessing  # noqa: PLC0415 - not available in a browser
     from concurrent.futures import ProcessPoolExecutor  # noqa: PLC0415
 
-    # A fork starts immediately and doesn't run the user's script again, but it is safe only without other threads.
-    can_fork = sys.platform == "linux" and threading.active_count() == 1
-    context = multiprocessing.get_context("fork" if can_fork else "spawn")
+    # A fork starts immediately and doesn't run the user's script again.
+    context = multiprocessing.get_context("fork" if can_fork() else "spawn")
     # New interpreters must not import from the current directory. The caller's later subprocesses still can.
     sets_safe_path = "PYTHONSAFEPATH" not in os.environ
     os.environ.setdefault("PYTHONSAFEPATH", "1")
@@ -57,5 +65,6 @@ def _prepare_process(reader: Connection, writer: Connection) -> None:
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     writer.close()
-    threading.Thread(target=exit_when_closed, daemon=True).start()
+    threading.Thread(target=exit_when_closed, name=_WATCHER_NAME, daemon=True).start()
+    warnings.filterwarnings("ignore", r".*use of fork\(\)", DeprecationWarning)  # Python counts that thread too.
     gc.freeze()  # Otherwise, the garbage collector scans all imported modules again and again.
