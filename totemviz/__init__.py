@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from totemviz.model.outcomes.outcome import ChainStep, Outcome
     from totemviz.model.outcomes.verdict import Verdict
 
-__version__ = "3.0.0"
+__version__ = "4.0.0"
 
 __all__ = [  # noqa: RUF022 - the reference page uses this order
     "simulate",
