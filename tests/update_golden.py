@@ -22,9 +22,9 @@ GENERATORS = {
     "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
     "paper": (["-m", "tests.manual.paper_page"], "assets/docs/accuracy/totem-paper.md"),
     "manual": (["-m", "tests.manual.reference"], None),
+    "timing": (["-m", "tests.sim.fidelity"], None),
     "real-and-simulated": (["-m", "tests.sim.real_and_simulated"], None),
     "packet-loss": (["-m", "tests.sim.packet_loss"], None),
-    "timing": (["-m", "tests.sim.fidelity"], None),
     "conformance": (["-m", "tests.conformance.table"], "assets/docs/accuracy/conformance.md"),
 }
 """The Python arguments and the output file (or None) of each generator. Some of them take minutes."""

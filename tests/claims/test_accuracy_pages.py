@@ -13,10 +13,9 @@ from tests.sim import fidelity, real_and_simulated
 ACCURACY = ROOT / "assets/docs/accuracy"
 
 
-def test_timing_page_shows_the_current_results() -> None:
-    page = fidelity.PAGE_PATH.read_text(encoding="utf-8")
-    tables = fidelity.TABLE_PATH.read_text(encoding="utf-8")
-    assert page == fidelity.format_page(tables), "run: python -m tests.update_golden timing"
+def test_page_shows_the_current_measured_times() -> None:
+    page = real_and_simulated.PAGE_PATH.read_text(encoding="utf-8")
+    assert fidelity.format_section() in page, "run: python -m tests.update_golden real-and-simulated"
     assert [row for row in (*fidelity.MAIN_ROWS, *fidelity.MAIN_HA_ROWS) if row not in page] == []
 
 

@@ -292,6 +292,7 @@ README_PICTURES = {
     "inspector": Picture("The token's fields change stage by stage", start_sandbox, show_inspector, (100, 28)),
     "stall": Picture("A disk stalls in two clusters", lambda: None, show_stall, (92, 30)),
     "write-path": Picture("A write travels from the client to every disk", start_sandbox, show_write_path, (92, 30), 3),
+    "checkup": Picture("The checkup of four nodes", lambda: None, show_checkup, (110, 36)),
     "lesson": Picture(
         "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 28)
     ),
@@ -327,7 +328,6 @@ PICTURES = {
         show_timeline_after(150),
         (120, 36),
     ),
-    "checkup": Picture("The checkup of four nodes", lambda: None, show_checkup, (110, 36)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 

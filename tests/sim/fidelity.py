@@ -1,7 +1,7 @@
 """Comparison of simulated measurements with those of a real cluster.
 
-Run `python -m tests.sim.fidelity` to regenerate `data/timing-results.md`, and the manual's page that summarizes it. The
-prose of that page is in `data/timing.md`.
+Run `python -m tests.update_golden timing real-and-simulated` to regenerate `data/timing-results.md`, and the section of
+the manual that summarizes it. The prose of that section is in `data/timing.md`.
 
 The real values come from recordings of corosync 3.1.7, libknet 1.25, and pmxcfs 9.1.6, with three or five nodes in
 network namespaces on two shared cores. Deterministic values must agree within 2%, and statistical values within 15%.
@@ -21,7 +21,6 @@ from tests.conformance.recorded_daemon import COROSYNC_3_1_QUIRKS
 from tests.ha.recorded import RECORDINGS_DIRECTORY, TOLERANCE_S
 from tests.ha.recorded import format_table as ha_table
 from tests.interop.qdevice_recorder import load_recording
-from tests.paths import ROOT
 from tests.protocols.pmxcfs.releases import PMXCFS_9_1_6
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
@@ -45,11 +44,8 @@ from totemviz.sim.world import World
 
 DATA = Path(__file__).parent / "data"
 TABLE_PATH = DATA / "timing-results.md"
-PAGE_PATH = ROOT / "assets/docs/accuracy/timing.md"
 MAIN_ROWS = (
     "| idle | rotation of",
-    "| kill | last token",
-    "| kill | token loss",
     "| kill | kill to",
     "| kill, restart, leave |",
     "| 50 ms delay | file",
@@ -58,7 +54,13 @@ MAIN_ROWS = (
 )
 """The beginnings of the compared rows that the manual shows."""
 
-MAIN_HA_ROWS = ("| a-cut-off |", "| b-power-cut |", "| c-master-power-cut |", "| l-clock-set-back |")
+MAIN_HA_ROWS = (
+    "| a-cut-off | pve3 ",
+    "| a-cut-off | vm:",
+    "| b-power-cut | vm:",
+    "| c-master-power-cut | vm:",
+    "| l-clock-set-back | vm:",
+)
 MS = 1e6
 DETERMINISTIC = 0.02
 STATISTICAL = 0.15
@@ -527,7 +529,7 @@ def format_table() -> str:
     lines = [
         "# Timing results",
         "",
-        "`assets/docs/accuracy/timing.md` describes the method."
+        "`assets/docs/accuracy/real-and-simulated.md` describes the method."
         " To regenerate this file, run `python -m tests.update_golden timing`.",
         "",
         "| Scenario | Measurement | Real | Simulated | Tolerance |",
@@ -544,10 +546,10 @@ def format_table() -> str:
     return "\n".join(lines) + "\n"
 
 
-def format_page(tables: str) -> str:
-    """Return the manual's page, with rows from `tables`, which is the text of `TABLE_PATH`."""
-    rows = tables.splitlines()
-    return Template((DATA / "timing.md").read_text(encoding="utf-8")).substitute(
+def format_section() -> str:
+    """Return the manual's section "Measured times", with the rows that are saved in `TABLE_PATH`."""
+    rows = TABLE_PATH.read_text(encoding="utf-8").splitlines()
+    return Template((DATA / "timing.md").read_text(encoding="utf-8").rstrip()).substitute(
         compared=sum(bool(measurement.tolerance) for measurement in MEASUREMENTS),
         main="\n".join(row for row in rows if row.startswith(MAIN_ROWS)),
         not_compared=sum(not measurement.tolerance for measurement in MEASUREMENTS),
@@ -559,12 +561,5 @@ def format_page(tables: str) -> str:
     )
 
 
-def main() -> None:
-    """Write all results, and the page that summarizes them."""
-    tables = format_table() + ha_table() + device_table()
-    TABLE_PATH.write_text(tables, encoding="utf-8")
-    PAGE_PATH.write_text(format_page(tables), encoding="utf-8")
-
-
 if __name__ == "__main__":
-    main()
+    TABLE_PATH.write_text(format_table() + ha_table() + device_table(), encoding="utf-8")

@@ -2,7 +2,7 @@
 
 Run `python -m tests.update_golden real-and-simulated` to regenerate the page, and `data/real-and-simulated-results.md`
 with all rows. Most rows apply one search to both the recorded and the simulated logs. The prose is in
-`data/real-and-simulated.md`.
+`data/real-and-simulated.md`. `fidelity` provides the section "Measured times".
 """
 
 import re
@@ -17,6 +17,7 @@ import msgspec
 
 from tests.ha import recorded
 from tests.paths import ROOT
+from tests.sim import fidelity
 from tests.sim.runs import find_events, run_older_cluster, seconds
 from totemviz.events import events as ev
 from totemviz.protocols.pmxcfs.linux_errno import Errno
@@ -349,7 +350,8 @@ def format_page() -> str:
     tables = build_tables()
     return Template((DATA / "real-and-simulated.md").read_text(encoding="utf-8")).substitute(
         {name: format_table(rows, has_comments=name == "disk_stall") for name, rows in tables.items()}
-        | {f"{name}_summary": format_summary(rows) for name, rows in tables.items()}
+        | {f"{name}_summary": format_summary(rows) for name, rows in tables.items()},
+        measured_times=fidelity.format_section(),
     )
 
 
