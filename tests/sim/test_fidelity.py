@@ -22,4 +22,4 @@ def test_measurement_is_within_tolerance(measurement: Measurement) -> None:
 
 @pytest.mark.nightly
 def test_published_table_is_up_to_date() -> None:
-    assert TABLE_PATH.read_text(encoding="utf-8").startswith(format_table()), "run: python -m tests.update_golden timing"
+    assert TABLE_PATH.read_text(encoding="utf-8").startswith(format_table()), "run: poe update timing"
