@@ -9,7 +9,8 @@ PRINT_MODULES_AT_FIRST_FRAME = """
 import os
 import sys
 
-import totemviz.cli
+import totemviz.cli.root
+import totemviz.cli.run
 from totemviz.tui.app import TotemvizApp
 
 def print_modules():
@@ -23,12 +24,15 @@ app.run(headless=True, size=(120, 40))
 """
 
 LATER_MODULES = (
+    "apsw",
     "jinja2",
     "networkx",
     "totemviz.events.logcatalog.matcher",
     "totemviz.model.narration.glossary",
     "totemviz.model.headlines.text",
     "totemviz.recording",
+    "totemviz.sim.host",
+    "totemviz.sim.interventions",
     "totemviz.sim.world",
     "totemviz.views.cluster.rack",
     "totemviz.views.cluster.scene",
