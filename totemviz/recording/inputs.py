@@ -1,10 +1,13 @@
-"""The input files of one cluster, and the timeline that is read from them."""
+"""The input files of one cluster, and the timeline that is read from them.
+
+The readers of logs and captures are imported on first use, because other inputs shouldn't wait for them.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable
 from functools import cached_property
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
@@ -15,12 +18,13 @@ from totemviz.filetypes.detection import FileType, list_fsync_rates
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump, parse
 from totemviz.protocols.corosync.conf_parser import ConfWarning
-from totemviz.recording.capture_loader import Recording, load_recording
-from totemviz.recording.conf_match import compare_with_logs, warn_if_unconfirmed
-from totemviz.recording.logs.hosts import Logs, read_logs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND, LogError
-from totemviz.recording.merge import MergedRecording, merge_sources
 from totemviz.recording.packets.crypto import Keyring
+
+if TYPE_CHECKING:
+    from totemviz.recording.capture_loader import Recording
+    from totemviz.recording.logs.hosts import Logs
+    from totemviz.recording.merge import MergedRecording
 
 
 class Inputs:
@@ -100,6 +104,8 @@ class Inputs:
     @cached_property
     def matching_conf(self) -> CorosyncConf | None:
         """The corosync.conf, unless the logs show other nodes. The file then gets a warning."""
+        from totemviz.recording.conf_match import compare_with_logs, warn_if_unconfirmed
+
         if self.conf is None:
             return None
         mismatch = compare_with_logs(self.conf, self.logs)
@@ -119,17 +125,23 @@ class Inputs:
         sources = self.sources[FileType.CAPTURE]
         if not sources:
             return None
+        from totemviz.recording.capture_loader import load_recording
+
         is_outline = not self.needs_packets and not self.sources[FileType.LOG]  # Logs are placed between the packets.
         return load_recording(sources, self.keys, self.matching_conf, self.on_capture_progress, is_outline=is_outline)
 
     @cached_property
     def logs(self) -> Logs:
         """The lines of the log files, if any."""
+        from totemviz.recording.logs.hosts import read_logs
+
         return read_logs(self.sources[FileType.LOG])
 
     @cached_property
     def merged(self) -> MergedRecording:
         """The captures and the logs in one timeline."""
+        from totemviz.recording.merge import MergedRecording, merge_sources
+
         if self.primary_type not in (FileType.CAPTURE, FileType.LOG):
             self._raise_unsupported()
         has_log_lines = any(self.logs.iter_lines())
