@@ -10,7 +10,8 @@ from unittest.mock import patch
 
 import click
 
-from totemviz.cli import cli, main
+from totemviz.cli import main
+from totemviz.cli.root import cli
 
 
 def run_totemviz(*arguments: object, cwd: Path | str = ".") -> CompletedProcess[str]:

@@ -11,7 +11,7 @@ from tests.manual.api_reference import render_api
 from tests.paths import ROOT
 from totemviz.activities.catalog import find_lesson, load_all_levels
 from totemviz.activities.tracks import PUZZLE_TRACK, TRACKS
-from totemviz.cli import cli
+from totemviz.cli.root import cli
 from totemviz.events.events import BODY_BY_KIND
 from totemviz.events.state_table import load_table
 from totemviz.model.debugger import condition_attributes, conditions
@@ -48,7 +48,7 @@ def render_commands() -> Iterator[str]:
     root = click.Context(cli, info_name="totemviz", terminal_width=80, **cli.context_settings)
     yield f"```text\n{cli.get_help(root)}\n```"
     for name in cli.list_commands(root):
-        command = cli.commands[name]
+        command = cli.get_command(root, name)
         yield f"## totemviz {name}"
         yield f"```text\n{command.get_help(click.Context(command, root, name))}\n```"
 

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.invariants import check
-from totemviz.cli import cli
+from totemviz.cli.root import cli
 from totemviz.protocols.totem.effects import MembershipInstalled, MessageOrdered, TokenPassed
 from totemviz.sim import world as world_module
 from totemviz.sim.host.disk_io import get_ring_id_filename

@@ -5,6 +5,7 @@ import stat
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,11 +13,27 @@ import click
 
 from totemviz.cli.output import show_progress_bar, track_fraction, warn
 from totemviz.errors import UserError
-from totemviz.fileio.input_streams import STDIN, is_literal_text_argument
+from totemviz.fileio.input_streams import STDIN, InputSource, is_literal_text_argument
 from totemviz.filetypes.detection import FileType
 
 if TYPE_CHECKING:
     from totemviz.recording.inputs import Inputs
+
+COMMAND_MODULES = {
+    "run": "run",
+    "checkup": "checkup",
+    "stall": "dial",
+    "dial": "dial",
+    "lesson": "lesson",
+    "build": "build",
+    "assignment": "assignment",
+    "replay": "replay",
+    "explain": "explain",
+    "lint": "lint",
+    "export": "export",
+    "settings": "settings",
+}
+"""The module of this package that defines each command, in the order of `--help`."""
 
 
 def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Inputs:
@@ -31,7 +48,6 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
         UserError: An input has an unsupported type.
         OSError: An input can't be read.
     """
-    from totemviz.fileio.input_streams import InputSource
     from totemviz.recording.input_files import InputOpener
 
     root = click.get_current_context().find_root()
@@ -82,11 +98,21 @@ class FileDispatchGroup(click.Group):
     """A command group that also accepts input files instead of a command name.
 
     `totemviz FILE...` runs the command that reads that type of file, and `journalctl | totemviz` runs `explain`.
+    A command of `COMMAND_MODULES` is imported on first use, so that it doesn't slow down the start of the others.
     """
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the command names in the order in which they were added."""
-        return list(self.commands)
+        return list(COMMAND_MODULES)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """Return the command with this name, or None.
+
+        An unknown name imports all commands, because click suggests a similar name only from those that were added.
+        """
+        for name in [cmd_name] if cmd_name in COMMAND_MODULES else COMMAND_MODULES:
+            if name not in self.commands:
+                self.add_command(getattr(import_module(f"totemviz.cli.{COMMAND_MODULES[name]}"), name))
+        return super().get_command(ctx, cmd_name)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse the arguments, allowing the options of a command to precede the command name or the first file.
@@ -111,8 +137,9 @@ class FileDispatchGroup(click.Group):
         Raises:
             UserError: The first argument is a missing file, or the files have an unsupported type.
         """
-        if args[0] not in self.commands and (name := _select_command(args)) is not None:
-            return name, self.commands[name], args
+        is_command = args[0] in COMMAND_MODULES or args[0] in self.commands
+        if not is_command and (name := _select_command(args)) is not None:
+            return name, self.get_command(ctx, name), args
         return super().resolve_command(ctx, args)
 
 
