@@ -26,7 +26,7 @@ BOOT_QUIET_S = 0.6
 
 # Text that identifies the first full frame (the quit key in the footer), a booted cluster, and the start screen.
 FIRST_FRAME_TEXT = "uit"
-BOOTED_TEXT = " the token"
+BOOTED_TEXT = "token at"
 FIRST_RUN_TEXT = "How a cluster stays in sync"
 
 RIGHT_ARROW = "\x1b[C"
