@@ -27,7 +27,7 @@ NEWER = json.dumps({"format": PROGRESS_FORMAT + 1, "completed_steps": "some"})
 def open_release(directory, release, *names):
     """Return a store with copies of the named files of a release, or of all its files."""
     (directory / "lessons").mkdir(exist_ok=True)
-    for path in sorted(((FORMAT_3 if release == "3.0" else FORMAT_1) / release).iterdir()):
+    for path in sorted(((FORMAT_3 if release.startswith("3.0") else FORMAT_1) / release).iterdir()):
         if not names or path.stem in names:
             shutil.copy(path, directory / "lessons")
     return ProgressStore(directory)
@@ -47,7 +47,7 @@ def write_file(directory, name, content):
         ("1.0", {"token", "break-order"}),
         ("2.2", {"domino", "hung-disk", "write-safety", "checkpoint"}),
         ("2.5", {"token", "break-resend", "domino", "hung-disk"}),
-        ("3.0", {"token"}),
+        ("3.0", {"token", "break-lost-ok"}),
     ],
 )
 def test_finished_lessons_stay_finished_when_a_file_is_replaced(tmp_path, release, finished):
@@ -59,7 +59,9 @@ def test_finished_lessons_stay_finished_when_a_file_is_replaced(tmp_path, releas
     assert ProgressStore(tmp_path).finished_names == finished
 
 
-@pytest.mark.parametrize(("release", "name", "moves"), [("1.0", "break-order", 1), ("2.5", "break-resend", 3)])
+@pytest.mark.parametrize(
+    ("release", "name", "moves"), [("1.0", "break-order", 1), ("2.5", "break-resend", 3), ("3.0", "break-lost-ok", 3)]
+)
 def test_level_keeps_its_shortest_solution(tmp_path, release, name, moves):
     open_release(tmp_path, release).save_solution(name, moves + 1)
     assert ProgressStore(tmp_path).get_fewest_moves(name) == moves
@@ -259,3 +261,27 @@ def test_prediction_from_version_3_keeps_its_choice_after_the_reordering(tmp_pat
         assert run.step.predict.choices[run.predictions[3]].text.startswith(f"The nodes must {start}")
         assert run.prediction_result == (old_index == 2)
         progress.save(run)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "title", "predictions"),
+    [
+        ("the-problem", "What is missing", [("Node B will have 8192", False), ("must number the changes", True)]),
+        ("flow-control", "The next laps", [("sends nothing", True), ("until their queues are empty", False)]),
+        ("dead-node", "Shorten the timeouts", [("6.76 s", True), ("undone on all nodes", False)]),
+        ("parts-of-a-node", "A file changes", [("from its memory", True)]),
+        ("real-recording", "Another outage", [("shut down cleanly", False)]),
+        ("system-disk", "Design a slow disk", [("fsync rate", False)]),
+        ("challenge-2", "The fix", []),
+    ],
+)
+def test_lesson_from_version_3_keeps_its_step_and_its_predictions(tmp_path, name, title, predictions):
+    """Each prediction has words from the answer that version 3.0 showed, and whether that answer was correct."""
+    progress = open_release(tmp_path, "3.0-predictions", name)
+    run = progress.resume(find_lesson(name))
+    assert (run.step.title, progress.resume_notice, progress.warning) == (title, "", "")
+    for (index, answer), (words, is_correct) in zip(sorted(run.predictions.items()), predictions, strict=True):
+        question = run.lesson.steps[index].predict
+        assert words in question.format_answer(answer)
+        assert question.grade(answer, run.named_events) is is_correct

@@ -10,11 +10,12 @@ from tests.commands import run_totemviz
 from totemviz.errors import UserError
 from totemviz.events import events as ev
 from totemviz.events.event_upgrade import EVENT_FORMAT, upgrade_event
-from totemviz.events.timeline import Timeline
+from totemviz.events.timeline import Timeline, encode_event
 from totemviz.filetypes.detection import FileType, detect_file_type
 from totemviz.sim.scenario_files import parse_scenario
 
 FORMAT_1 = Path(__file__).parent / "data" / "format-1"
+FORMAT_2 = Path(__file__).parent / "data" / "format-2"
 
 
 @pytest.fixture(scope="module")
@@ -32,6 +33,17 @@ def test_renamed_fields_keep_their_values(timeline):
     assert {body.subject for body in list_bodies(timeline, ev.HaStateChanged)} == {"crm"}
     assert all(body.reason for body in list_bodies(timeline, ev.DatagramDropped | ev.ProcessBlocked))
     assert len(timeline) == lzma.decompress((FORMAT_1 / "2.5.jsonl.xz").read_bytes()).count(b"\n")
+
+
+def test_export_of_version_3_keeps_every_value():
+    """The run has 62 kinds of events, from a QDevice, HA, a lost packet, a hung disk, and a power failure."""
+    path = FORMAT_2 / "3.0.jsonl.xz"
+    stored_events = [json.loads(line) for line in lzma.decompress(path.read_bytes()).splitlines()]
+    del stored_events[0]["format"]
+    for stored, event in zip(stored_events, Timeline.load(path), strict=True):
+        loaded = json.loads(encode_event(event))
+        loaded["body"] = {name: loaded["body"][name] for name in stored["body"]}  # Later versions can add fields.
+        assert loaded == stored
 
 
 def test_upgrade_changes_only_the_names_of_fields():

@@ -28,6 +28,18 @@ def test_settings_of_a_release(release, speed, key):
     assert settings.ignored == ()
 
 
+def test_settings_of_version_3_keep_every_value_and_every_key():
+    path = FORMAT_1 / "3.0.toml"
+    settings = load_settings(path, environment={})
+    assert settings == Settings(
+        "totemviz-light", 0.25, animations=False, tour=False, page="https://example.org/totemviz/", keys=settings.keys
+    )
+    stored_keys = tomllib.loads(path.read_text(encoding="utf-8"))["keys"]
+    keymap = Keymap(settings.keys)
+    assert [name for name, keys in stored_keys.items() if keys and keymap[name].keys != keys] == []
+    assert (keymap["step.back"].keys, keymap["lesson.hint"].keys) == ("left,h", "")
+
+
 def test_new_file_states_its_format(tmp_path):
     text = format_settings(Settings(), "# ")
     assert tomllib.loads(text)["format"] == SETTINGS_FORMAT
