@@ -28,10 +28,11 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.simulation import Simulation
 from totemviz.session.storage.serialize import extract_current_branch
 from totemviz.session.world_jobs import ProgressReportThrottle
-from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, DiskFault, Intervention
+from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, DiskFault, Intervention, SetDiskProfile
 from totemviz.sim.scenario import Scenario, resolve_scenario, switch_off
 from totemviz.sim.scenario_files import dump_scenario
 from totemviz.sim.scenario_limits import parse_bounded_toml
+from totemviz.sim.scenario_upgrade import add_format_4_speed
 from totemviz.sim.world import build_node_infos
 
 MAX_WORK = 400_000
@@ -202,7 +203,7 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
     """
     answer = replace(extract_current_branch(answer), idle_writes=assignment.scenario.idle_writes)
     answer, conf = switch_off(answer, conf, _list_ignored_bugs(assignment, answer))
-    answer = _restore_given_levels(assignment, answer)
+    answer = _restore_given_disks(assignment, answer)
     end_time = assignment.scenario.stop_after
     if violation := next(_iter_rule_violations(assignment, answer), None):
         return violation
@@ -238,18 +239,36 @@ def _list_ignored_bugs(assignment: Assignment, answer: Scenario) -> list[str]:
     return [name for name in added if not any(hasattr(section, name) for section in changeable)]
 
 
-def _restore_given_levels(assignment: Assignment, answer: Scenario) -> Scenario:
-    """Give the assignment's own disk faults their `keep_wal` again. Saving a run or upgrading a file can change it."""
+def _restore_given_disks(assignment: Assignment, answer: Scenario) -> Scenario:
+    """Undo what saving a run or upgrading a file has added to the assignment's own disks and disk faults.
+
+    That can be `keep_wal`, or the write speed that an earlier version guessed.
+    """
     given_faults = [action for action in assignment.scenario.interventions if isinstance(action, DiskFault)]
 
     def restore(action: AnyIntervention) -> AnyIntervention:
         for given in given_faults:
-            if (action.action_name, action.arguments, action.at) == (given.action_name, given.arguments, given.at):
+            if _normalize_fault(action) == _normalize_fault(given):
+                if isinstance(given, SetDiskProfile):
+                    action = replace(action, profile=given.profile)
                 return replace(action, keep_wal=given.keep_wal)
         return action
 
-    restored = tuple(map(restore, answer.interventions))
-    return answer if restored == answer.interventions else replace(answer, interventions=restored).without_positions()
+    restored = replace(answer, interventions=tuple(map(restore, answer.interventions)))
+    given_disks = assignment.scenario.disks
+    if "disks" not in assignment.settings and _normalize_disks(answer.disks) == _normalize_disks(given_disks):
+        restored = replace(restored, disks=given_disks)
+    return answer if restored == answer else restored.without_positions()
+
+
+def _normalize_disks(disks: dict[str, str]) -> dict[str, str]:
+    return {node: add_format_4_speed(name) for node, name in disks.items()}
+
+
+def _normalize_fault(action: AnyIntervention) -> tuple[object, ...]:
+    if isinstance(action, SetDiskProfile):
+        action = replace(action, profile=add_format_4_speed(action.profile))
+    return action.action_name, action.arguments, action.at
 
 
 def _iter_rule_violations(assignment: Assignment, answer: Scenario) -> Iterator[str]:

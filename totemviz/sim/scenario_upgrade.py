@@ -35,6 +35,8 @@ _COUNTED_DURATIONS = {
 _MB_PER_S_BY_FSYNC_RATE = {1000: 1000, 4000: 1000, 420: 300, 59: 90, 40: 12}
 """The write speed and the fsync rate of each disk type from which format 4 guessed a speed."""
 
+_FORMAT_5_QUIRK_COUNT = 13
+
 
 def _upgrade_from_1(document: Table) -> None:
     """In format 1, a killed daemon was never restarted, and a write didn't use a temporary file by default."""
@@ -72,18 +74,24 @@ def _upgrade_from_3(document: Table) -> None:
 
 
 def _upgrade_from_4(document: Table) -> None:
-    """In format 4, a disk fault kept the level of the write-ahead log, and an unknown write speed had another guess."""
+    """In format 4, a disk fault kept the level of the write-ahead log."""
     for interventions in _iter_intervention_lists(document):
         for intervention in interventions:
             if intervention.get("action") in ("stall_disk", "set_disk", "disk_load", "disk_fault"):
                 intervention.setdefault("keep_wal", True)
+
+
+def _keep_guessed_speeds(document: Table) -> None:
+    """In format 4, an unknown write speed had another guess."""
+    for interventions in _iter_intervention_lists(document):
+        for intervention in interventions:
             if intervention.get("action") == "set_disk":
-                intervention["profile"] = _add_guessed_speed(intervention.get("profile", ""))
+                intervention["profile"] = add_format_4_speed(intervention.get("profile", ""))
     disks = document.get("disks", {})
-    disks.update({node: _add_guessed_speed(name) for node, name in disks.items()})
+    disks.update({node: add_format_4_speed(name) for node, name in disks.items()})
 
 
-def _add_guessed_speed(disk_name: str) -> str:
+def add_format_4_speed(disk_name: str) -> str:
     """Add the write speed of the type with the most similar fsync rate to a name that has only an fsync rate."""
     match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?", disk_name)
     if match is None or float(match[1]) < 1:
@@ -94,6 +102,13 @@ def _add_guessed_speed(disk_name: str) -> str:
 
 
 def _upgrade_from_5(document: Table) -> None:
+    """Up to format 5, many files listed all quirks, including a bug that was on only because that was the default."""
+    quirks = document.get("quirks", {})
+    if len(quirks) == _FORMAT_5_QUIRK_COUNT and quirks.get("barrier_abort_keeps_joinlists") is True:
+        del quirks["barrier_abort_keeps_joinlists"]
+
+
+def _keep_old_bugs(document: Table) -> None:
     """In format 5, the bugs that Proxmox VE 9.3 has fixed were on by default."""
     document.setdefault("quirks", {}).setdefault("barrier_abort_keeps_joinlists", True)
     pmxcfs_quirks = document.setdefault("pmxcfs_quirks", {})
@@ -108,9 +123,9 @@ def _upgrade_from_5(document: Table) -> None:
 
 _STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3, _upgrade_from_4, _upgrade_from_5)
 
-_STEPS_ONLY_FOR_RUNS = (_upgrade_from_5,)
-"""The steps that bring back fixed bugs. A file without a run, such as the last cluster or the handout of an assignment,
-skips them, because the user asks new questions about it."""
+_STEPS_ONLY_FOR_RUNS = {4: _keep_guessed_speeds, 5: _keep_old_bugs}
+"""The additional steps that bring back old guesses and fixed bugs, by format. A file without a run, such as the last
+cluster or the handout of an assignment, skips them, because the user asks new questions about it."""
 
 FORMAT_VERSION = len(_STEPS) + 1
 """The value of `format` in the scenarios that totemviz writes."""
@@ -137,9 +152,10 @@ def upgrade_scenario(document: Table, text: str, path: str, *, is_saved: bool) -
     with suppress(AttributeError, TypeError, ValueError):
         is_run = is_saved or _has_position(document)
         if is_run or number > _LAST_UNMARKED_FORMAT or is_handout:
-            for step in _STEPS[number - 1 :]:
-                if is_run or step not in _STEPS_ONLY_FOR_RUNS:
-                    step(document)
+            for old_number, step in enumerate(_STEPS[number - 1 :], start=number):
+                step(document)
+                if is_run and old_number in _STEPS_ONLY_FOR_RUNS:
+                    _STEPS_ONLY_FOR_RUNS[old_number](document)
 
 
 def _has_position(document: Table) -> bool:
