@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 from itertools import chain
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from totemviz.events.actions import describe_action_tile
 from totemviz.events.events import EventId
@@ -205,21 +205,24 @@ class Incident:
         return bool(effects) and not is_single_action
 
     @cached_property
-    def _closure(self) -> Any:
-        """A graph with an edge from each tile to all its direct and indirect effects."""
-        networkx = _import_networkx()
-        graph = networkx.DiGraph()
-        graph.add_nodes_from(self.tiles)
-        graph.add_edges_from((cause, tile) for tile in self.tiles for cause in tile.causes)
-        return networkx.transitive_closure_dag(graph)
+    def _ancestors(self) -> dict[Tile, set[Tile]]:
+        """The direct and indirect causes of each tile. Causes in another incident aren't traced further."""
+        ancestors: dict[Tile, set[Tile]] = {}
+        for tile in self.tiles:  # A cause precedes its effects.
+            ancestors[tile] = set(tile.causes).union(*(ancestors.get(cause, ()) for cause in tile.causes))
+        return ancestors
 
     def list_ancestors(self, tile: Tile) -> list[Tile]:
         """Return the tiles of this incident that led to a tile, directly or indirectly, in numerical order."""
-        return [other for other in self.tiles if self._closure.has_edge(other, tile)]
+        return [other for other in self.tiles if other in self._ancestors.get(tile, ())]
 
     def list_arrows(self, tiles: Iterable[Tile]) -> list[tuple[Tile, Tile]]:
         """Return the (cause, effect) pairs among `tiles`, including those that are linked through omitted tiles."""
-        reduced = _import_networkx().transitive_reduction(self._closure.subgraph(tiles))
+        import networkx  # noqa: PLC0415 - The import is slow, and only pictures need it.
+
+        shown = set(tiles)
+        arrows = [(cause, tile) for tile in shown for cause in shown.intersection(self._ancestors.get(tile, ()))]
+        reduced = networkx.transitive_reduction(networkx.DiGraph(arrows))
         return sorted(reduced.edges, key=lambda arrow: _rank_arrow(*arrow))
 
     @cached_property
@@ -271,12 +274,6 @@ class Incident:
 
 def _get_shortest_label(span: Span) -> str:
     return span.row.labels[-1]
-
-
-def _import_networkx() -> Any:
-    import networkx  # noqa: PLC0415 - The import is slow, and a healthy cluster doesn't need it.
-
-    return networkx
 
 
 def _rank_arrow(cause: Tile, effect: Tile) -> tuple[int, int]:
