@@ -33,7 +33,8 @@ _DAMAGE_MESSAGE = "The compressed data is truncated or damaged, so part of the f
 START_BYTES = 64 * 1024
 """The size of the start of a file, from which its type is detected."""
 _BUFFER_BYTES = 64 * 1024
-_MAX_READ_BYTES = 1024 * 1024
+_MAX_READ_BYTES = 128 * 1024
+"""A block of this size stays in the CPU's cache while it is decoded and split into lines."""
 _MAX_KEPT_BYTES = 128 * 1024 * 1024
 # No event is this long. The limit keeps a decompression bomb from using all memory.
 _MAX_LINE_LENGTH = 128 * 1024 * 1024

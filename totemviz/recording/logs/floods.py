@@ -51,7 +51,7 @@ class FloodFilter:
             self._routine_count += 1
             # The hosts pve1 and pve2 share their shapes, and the last line of each host dates its failure.
             if self._routine_count > _FLOOD_LINES and is_whole_text and len(self._hosts) <= 1:
-                self._quiet_shapes[self._window.skip_same_shape()] = stored
+                self._quiet_shapes[self._window.count_same_shape()] = stored
         elif _has_event_or_status(line) or line.is_serious:
             self.end_quiet_period()
 

@@ -5,7 +5,6 @@ its decimal and hexadecimal digits. Once a shape is known to be irrelevant, no P
 it.
 """
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import chain, compress, count
 from operator import not_
@@ -33,7 +32,8 @@ class LineWindow:
         self._lines: list[str] = []
         self._shapes: list[bytes] = []
         self._irrelevant_shapes: set[bytes] = set()
-        self._skipped_counts: Counter[bytes] = Counter()
+        self._skipped_counts: dict[bytes, int] = {}
+        """The number of skipped lines of each shape that is counted."""
         self._first_number = 1
         self._index = -1
 
@@ -41,6 +41,11 @@ class LineWindow:
     def number(self) -> int:
         """The number of the current line, counting from 1. After the iteration, this is the number of lines."""
         return self._first_number + self._index
+
+    @property
+    def loaded_count(self) -> int:
+        """The number of lines in the blocks that have been loaded."""
+        return self._first_number + len(self._lines) - 1
 
     def __iter__(self) -> Iterator[str]:
         for block in self._blocks:
@@ -52,8 +57,9 @@ class LineWindow:
         dropped = max(0, self._index - CONTEXT_LINES)
         self._first_number += dropped
         self._index -= dropped
-        self._lines = self._lines[dropped:] + block.split("\n")
-        self._shapes = self._shapes[dropped:] + block.encode().translate(None, _DIGITS).split(b"\n")
+        del self._lines[:dropped], self._shapes[:dropped]
+        self._lines += block.split("\n")
+        self._shapes += block.encode().translate(None, _DIGITS).split(b"\n")
 
     def _iter_until(self, end: int) -> Iterator[str]:
         start = self._index + 1
@@ -64,23 +70,30 @@ class LineWindow:
                 self._index += 1
                 yield self._lines[self._index]
             if self._index + 1 < index:
-                self._skipped_counts.update(self._shapes[self._index + 1 : index])
+                for shape in filter(self._skipped_counts.__contains__, self._shapes[self._index + 1 : index]):
+                    self._skipped_counts[shape] += 1
                 self._index = index - 1
             if self._index < index < end:
                 self._index = index
                 yield self._lines[index]
 
-    def skip_same_shape(self) -> bytes:
-        """Skip the later lines that have the shape of the current line, and return that shape."""
+    def skip_same_shape(self) -> None:
+        """Skip the later lines that have the shape of the current line."""
         shape = self._shapes[self._index]
         if len(self._irrelevant_shapes) < _MAX_SHAPES and len(shape) <= _MAX_SHAPE_BYTES:
             self._irrelevant_shapes.add(shape)
+
+    def count_same_shape(self) -> bytes:
+        """Skip and count the later lines that have the shape of the current line, and return that shape."""
+        self.skip_same_shape()
+        shape = self._shapes[self._index]
+        self._skipped_counts.setdefault(shape, 0)
         return shape
 
     def stop_skipping(self, shape: bytes) -> int:
-        """Undo `skip_same_shape`, and return the number of lines that it has skipped."""
+        """Undo `count_same_shape`, and return the number of lines that it has skipped."""
         self._irrelevant_shapes.discard(shape)
-        return self._skipped_counts.pop(shape, 0)
+        return self._skipped_counts.pop(shape)
 
     def consume(self, line_count: int) -> None:
         """Move past lines that the caller has read with `list_next`."""

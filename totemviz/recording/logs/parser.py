@@ -8,7 +8,7 @@ never guessed.
 import re
 from bisect import bisect
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from totemviz.events.logcatalog import matcher
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PMXCFS_AND_HA, LineMatch
@@ -63,29 +63,20 @@ def parse_log(source: InputSource) -> list[LogLine]:
     return _LogParser(source).parse()
 
 
-def _read_checked_blocks(source: InputSource) -> Iterator[str]:
-    start = source.first_block
-    number = 1
-    for block in read_blocks(source):
-        refuse_wrong_encoding(block, source.name, start, number)
-        number += block.count("\n") + 1
-        yield block
-
-
 class _LogParser:
     """Reads one log file. Call `parse` once."""
 
     def __init__(self, source: InputSource) -> None:
         self._source = source
-        self._window = LineWindow(_read_checked_blocks(source))
+        self._window = LineWindow(self._read_checked_blocks())
         self._damaged = DamagedLines()
         self._cuts = CutDetector(self._window)
         self._joiner = LineJoiner(self._window, self._damaged)
         self._records = RecordReader(self._window, self._damaged)
         self._timestamps = TimestampParser(source.mtime_s)
         self._kept = FloodFilter(self._window)
-        self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
-        """The (line number, content) of the latest lines that weren't kept."""
+        self._skipped: deque[tuple[int, Sequence[str | SplitLogLine]]] = deque(maxlen=_FINAL_LINES)
+        """The latest runs of lines that weren't kept, as (number of the first line, lines)."""
         self._read_count = 0
         """The number of lines that have been read or skipped."""
         self._unrelated_programs: set[str] = set()
@@ -109,17 +100,23 @@ class _LogParser:
         self._source.warnings += self._damaged.iter_warnings(self._source.name)
         return sorted(self._kept.lines, key=lambda line: line.number)
 
+    def _read_checked_blocks(self) -> Iterator[str]:
+        start = self._source.first_block
+        for block in read_blocks(self._source):
+            refuse_wrong_encoding(block, self._source.name, start, self._window.loaded_count + 1)
+            yield block
+
     def _note_skipped_lines(self, last_number: int) -> None:
         """Remember the lines up to `last_number` that the window has passed over."""
         if count := min(last_number - self._read_count, _FINAL_LINES):
             texts = self._window.list_recent(count + self._window.number - last_number)[:count]
-            self._skipped.extend(enumerate(texts, last_number - count + 1))
+            self._skipped.append((last_number - count + 1, texts))
 
     def _read_line(self, text: str) -> None:
         number = self._window.number
         is_unrelated = _peek_at_program(text) in self._unrelated_programs and not matcher.might_be_library_message(text)
         if is_unrelated and not self._awaits_timestamp and not self._might_be_pasted(number):
-            self._skipped.append((number, text))
+            self._skipped.append((number, [text]))
             self._window.skip_same_shape()
         elif len(text) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(text):
             self._damaged.add(Damage.GARBLED, number)
@@ -214,7 +211,7 @@ class _LogParser:
         if is_error or (header.stamp and self._awaits_timestamp):
             self._keep(self._make_unknown_line(number, header))
         else:
-            self._skipped.append((number, header))
+            self._skipped.append((number, [header]))
         return match is None and not is_error
 
     def _look_up(self, number: int, header: SplitLogLine, *, is_cut: bool) -> LineMatch | None:
@@ -252,9 +249,10 @@ class _LogParser:
 
     def _keep_final_lines(self) -> None:
         """Keep the errors among the latest skipped lines, and the last of these lines that has a time."""
+        skipped = [pair for first_number, texts in self._skipped for pair in enumerate(texts, first_number)]
         lines = [
             self._make_unknown_line(number, split_line(text) if isinstance(text, str) else text)
-            for number, text in self._skipped
+            for number, text in skipped[-_FINAL_LINES:]
         ]
         last = next((line for line in reversed(lines) if line.time_ns != NO_TIME), None)
         self._kept.lines += (line for line in lines if line.is_unknown_error or line is last)
