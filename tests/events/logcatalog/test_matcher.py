@@ -72,11 +72,11 @@ def iter_logged_messages(path: Path) -> Iterator[tuple[str, int]]:
 
 def list_patterns(*programs: str) -> list[str]:
     """Return the patterns of some programs, with `{}` for every placeholder."""
-    messages = (message for message in matcher.MESSAGES if set(programs) & set(message.programs))
+    messages = (message for message in matcher.list_messages() if set(programs) & set(message.programs))
     return [PLACEHOLDER.sub("{}", pattern) for message in messages for pattern in message.patterns]
 
 
-TABLES = {program: list_patterns(program) for program in matcher.PROGRAMS}
+TABLES = {program: list_patterns(program) for program in matcher.list_programs()}
 TABLES["ha"] = list_patterns("pve-ha-crm", "pve-ha-lrm", "watchdog-mux", "kernel")
 HA_MODULES = ("ha.py", "ha_daemons.py", "watchdog.py")
 
@@ -146,11 +146,11 @@ def test_only_the_lrm_can_lose_the_lock_of_its_node():
 
 
 def test_every_row_is_complete():
-    for message in matcher.MESSAGES:
+    for message in matcher.list_messages():
         assert message.source and message.programs and message.meaning.endswith("."), message
         assert all(map(matcher.compile_pattern, message.patterns))
 
 
 def test_no_program_has_duplicate_patterns():
-    for program in matcher.PROGRAMS:
+    for program in matcher.list_programs():
         assert len(set(TABLES[program])) == len(TABLES[program]), program

@@ -17,10 +17,6 @@ COROSYNC = "corosync"
 PMXCFS = "pmxcfs"
 PMXCFS_AND_HA = (PMXCFS, "pve-ha-crm", "pve-ha-lrm", "watchdog-mux")
 
-MESSAGES = tuple(load_messages())
-PROGRAMS = frozenset(program for message in MESSAGES for program in message.programs) - {ANY_PROGRAM}
-"""The programs that the catalog has messages for."""
-
 _MIN_DISTINCTIVE_LENGTH = 12
 """With less literal text than this, a pattern such as `ERROR: {}` could match a line from any program."""
 _MIN_CERTAIN_LENGTH = 32
@@ -53,6 +49,18 @@ class _Pattern(NamedTuple):
     message: Message
 
 
+@cache
+def list_messages() -> tuple[Message, ...]:
+    """Return all rows of the catalog. They are loaded on first use, because a capture doesn't need them."""
+    return tuple(load_messages())
+
+
+@cache
+def list_programs() -> frozenset[str]:
+    """Return the programs that the catalog has messages for."""
+    return frozenset(program for message in list_messages() for program in message.programs) - {ANY_PROGRAM}
+
+
 def _collapse_spaces(text: str) -> str:
     """Replace each run of spaces with one space, as web pages and mail programs might have done."""
     return _SPACES.sub(" ", text)
@@ -62,7 +70,7 @@ def _collapse_spaces(text: str) -> str:
 def _list_patterns(program: str | None) -> list[_Pattern]:
     """Return the patterns of one program, or of all programs, starting with the most specific."""
     patterns = []
-    for message in MESSAGES:
+    for message in list_messages():
         if program is None or program in message.programs or ANY_PROGRAM in message.programs:
             for text in map(_collapse_spaces, message.patterns):
                 literals = PLACEHOLDER.split(text)[::2]  # Literals alternate with the names of placeholders.
@@ -182,12 +190,14 @@ def _get_statement(message: Message) -> Hashable:
     return (message.event, message.statuses) if message.event or message.statuses else message
 
 
-_LIBRARY_LITERALS = tuple(pattern.longest_literal for pattern in _list_patterns(ANY_PROGRAM))
+@cache
+def _list_library_literals() -> tuple[str, ...]:
+    return tuple(pattern.longest_literal for pattern in _list_patterns(ANY_PROGRAM))
 
 
 def might_be_library_message(line: str) -> bool:
     """Return whether a line might hold one of the messages that any program can log."""
-    for literal in _LIBRARY_LITERALS:  # noqa: SIM110 - runs on every line, and any() is twice as slow
+    for literal in _list_library_literals():  # noqa: SIM110 - runs on every line, and any() is twice as slow
         if literal in line:
             return True
     return False
@@ -199,7 +209,7 @@ def identify_process(log: Log) -> str:
     A subsystem that is the name of a known program, such as `pve-ha-lrm`, is returned as is. Any other subsystem means
     `corosync` if it is uppercase, such as `TOTEM`, and otherwise `pmxcfs`.
     """
-    if log.subsystem in PROGRAMS:
+    if log.subsystem in list_programs():
         return log.subsystem
     return COROSYNC if log.subsystem.isupper() else PMXCFS
 

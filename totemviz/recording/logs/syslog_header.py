@@ -21,10 +21,10 @@
 """
 
 import re
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
-from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PROGRAMS, might_be_library_message
+from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, list_programs, might_be_library_message
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
 
 UNRELATED_PROCESS = ""
@@ -84,18 +84,12 @@ _PROGRAMS_BY_UNIT = {
     "pacemaker.service": "pacemakerd",
 }
 """The units that `journalctl -o with-unit` shows in place of a program with another name."""
-_DAEMON_NAMES = sorted([*PROGRAMS, *map(re.escape, _PROGRAMS_BY_UNIT)], reverse=True)
-_DAEMON = (
-    # People also redact the process ID.
-    rf"(?P<program>{'|'.join(_DAEMON_NAMES)})(?:\.service)?(?:\[(?P<pid>[^]\s]{{1,16}})\])?"
-    r"(?::(?!\d) ?| (?=\[[A-Z]+ *\]))"  # With a number directly after the colon, this is the kernel's name of a task.
-)
 _PACEMAKER_PROGRAMS = ("pacemaker", "crmd", "sbd")
 _OLD_PACEMAKER = re.compile(r"\[(?P<pid>\d+)\] (?P<node>\S+) +(?P<program>[\w-]+): +")
 _PACEMAKER = re.compile(r"(?P<node>\S+) (?P<program>pacemaker[\w-]*) *\[(?P<pid>\d+)\] \(\w+(?:@[\w.:]+)?\)\s+")
-_KNOWN_DAEMON_HEADER = re.compile(rf"(?:(?P<node>[\w.-]+) )?{_DAEMON}")
-_REDACTED_NODE_HEADER = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
-"""A header whose node name was replaced by text such as `<host>`, `[node 1]`, or `***`."""
+_OPTIONAL_NODE = r"(?:(?P<node>[\w.-]+) )?"
+_REDACTED_NODE = r"(?P<node>\S.{0,40}?) +"
+"""A node name that was replaced by text such as `<host>`, `[node 1]`, or `***`."""
 _ANY_PROGRAM_HEADER = re.compile(r"(?!TASK )(?:(?P<node>[\w.-]+) )?(?P<program>[\w./@-]+)(?:\[(?P<pid>\d+)\])?: ")
 
 # The messages, which can begin with a tag, a level, or a second header
@@ -143,6 +137,18 @@ _COROSYNC_SUBSYSTEMS = {
 }
 
 
+@cache
+def _compile_daemon_header(node_pattern: str) -> re.Pattern[str]:
+    """Compile the pattern of a header in which a node is followed by a program that the catalog knows."""
+    names = sorted([*list_programs(), *map(re.escape, _PROGRAMS_BY_UNIT)], reverse=True)
+    return re.compile(
+        # People also redact the process ID.
+        rf"{node_pattern}(?P<program>{'|'.join(names)})(?:\.service)?(?:\[(?P<pid>[^]\s]{{1,16}})\])?"
+        # With a number directly after the colon, this is the kernel's name of a task.
+        r"(?::(?!\d) ?| (?=\[[A-Z]+ *\]))"
+    )
+
+
 def split_log_line(line: str) -> SplitLogLine | None:
     """Split a log line into its header fields and text.
 
@@ -155,7 +161,7 @@ def split_log_line(line: str) -> SplitLogLine | None:
     stamp = timestamp[stamp_format]
     rest = line[timestamp.end() :]
     parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[_STAMP_FIELD_COUNT:])
-    names_program = bool(parsed.pid) or (parsed.process in PROGRAMS and " " not in parsed.node)
+    names_program = bool(parsed.pid) or (parsed.process in list_programs() and " " not in parsed.node)
     is_from_dmesg = stamp_format in ("boot", "ctime") and not names_program
     if is_from_dmesg:
         return SplitLogLine(stamp_format, stamp, process="kernel", tag="kernel", text=rest, channel="syslog")
@@ -188,7 +194,8 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
         return _split_program_line(match)
     if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
         return _split_corosync_file_line(file_header)
-    for header in (_RFC5424, _PACEMAKER, _OLD_PACEMAKER, _KNOWN_DAEMON_HEADER, _REDACTED_NODE_HEADER):
+    daemon_headers = map(_compile_daemon_header, (_OPTIONAL_NODE, _REDACTED_NODE))
+    for header in (_RFC5424, _PACEMAKER, _OLD_PACEMAKER, *daemon_headers):
         if match := header.match(line):
             return _split_program_line(match)
     stderr_header = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
@@ -252,7 +259,7 @@ def build_split_log_line(
         text = message["text"]
     elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)):
         text = text[uptime.end() :]
-    elif program not in PROGRAMS and not might_be_library_message(text):
+    elif program not in list_programs() and not might_be_library_message(text):
         process = UNRELATED_PROCESS
     return SplitLogLine(stamp_format, stamp, node, process, pid, level, tag, text, channel)
 
@@ -277,7 +284,7 @@ def _split_fragment(line: str) -> SplitLogLine | None:
 
     The tag must be a known one, because ordinary text also contains brackets.
     """
-    if (named := _KNOWN_DAEMON_HEADER.match(line)) is not None:
+    if (named := _compile_daemon_header(_OPTIONAL_NODE).match(line)) is not None:
         return _split_program_line(named)
     other = _ANY_PROGRAM_HEADER.match(line)
     if other and (other["pid"] or might_be_library_message(line[other.end() :])):

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from itertools import pairwise, product, takewhile
 
-from totemviz.events.logcatalog.matcher import PROGRAMS
+from totemviz.events.logcatalog.matcher import list_programs
 from totemviz.recording.logs.damaged_lines import Damage, DamagedLines
 from totemviz.recording.logs.join_readings import Reading, read_join
 from totemviz.recording.logs.line_reader import is_separator
@@ -191,7 +191,7 @@ def _might_continue(previous: str, line: str, *, has_stamp: bool) -> bool:
     if start.stamp and not start.process and " " not in start.text and not header.stamp:
         return True  # The line is broken between the names of the host and of the program.
     # A continuation can look like a fragment, as in `[TOTEM ] Retransmit List: 1f`.
-    begins_line = header.process in PROGRAMS and (bool(header.pid) or not has_stamp)
+    begins_line = header.process in list_programs() and (bool(header.pid) or not has_stamp)
     return not (header.stamp or begins_line or header.text.startswith(BOOT_MARKERS))
 
 
