@@ -46,7 +46,7 @@ class RecordedIncidents:
         self._recording = recording
         self.state = ClusterState()
         for event in recording.notable_events:
-            if isinstance(event.body, RunStarted | NodeAdded | Status | StallEnded | TimeoutsChanged):
+            if isinstance(event.body, (RunStarted, NodeAdded, Status, StallEnded, TimeoutsChanged)):
                 self.state.apply(event)
         self.end_ns: int = recording.timeline[-1].time_ns
         self._epoch_ns: int = recording.timeline.start.epoch_ns

@@ -142,7 +142,7 @@ def _correct_pause_start(event: LoggedEvent, captured: Timeline, capture_start_n
     end_position = captured.position_at(midpoint_ns - capture_start_ns) + 1
     for packet in captured.iter_range(first_position, end_position):
         if packet.node == event.node and isinstance(packet.body, ev.DatagramSent):
-            event = event._replace(time_ns=capture_start_ns + packet.time_ns)
+            event = replace(event, time_ns=capture_start_ns + packet.time_ns)
     return event
 
 
@@ -312,13 +312,13 @@ class _Merger:
         elif logged is None:
             new_id = self.writer.append(time_ns, event.node, cause, body, event.inferred)
         else:
-            new_id = self._add_logged(logged._replace(time_ns=self._epoch_ns + time_ns, body=body, rule=None), cause)
+            new_id = self._add_logged(replace(logged, time_ns=self._epoch_ns + time_ns, body=body, rule=None), cause)
             self.writer.confirm(time_ns, event.node, new_id, body)
         self._new_ids.append(new_id)
 
     def _convert_body(self, body: ev.Body, offset_ns: int) -> ev.Body:
         """Return `body` with its event IDs mapped to the merged timeline and `offset_ns` added to its times."""
-        if isinstance(body, ev.DatagramReceived | ev.DatagramDropped) and body.sent != ev.UNKNOWN:
+        if isinstance(body, (ev.DatagramReceived, ev.DatagramDropped)) and body.sent != ev.UNKNOWN:
             return replace(body, sent=self._new_ids[body.sent])
         if isinstance(body, Status) and body.since_ns is not None:
             deadline_ns = None if body.deadline_ns is None else body.deadline_ns + offset_ns

@@ -5,6 +5,7 @@ of order seems to begin another round. The lines of a second are sorted only if 
 or if their order is impossible, so a log in its true order stays as it is.
 """
 
+from collections.abc import Container
 from functools import cache
 from itertools import groupby, pairwise
 from math import inf
@@ -23,7 +24,7 @@ _REQUEST = (LogEvent.PMXCFS_MEMBERS, DfsmMode.START_SYNC.text, LogEvent.PMXCFS_S
 _RESULT = (LogEvent.PMXCFS_STATES_RECEIVED, LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
 _UPDATE = (LogEvent.PMXCFS_UPDATED, DfsmMode.SYNCED.text)
 _FENCING = (State.AWAITING_LOCK, State.LOCK_EXPIRED, State.INACTIVE)
-_ROUNDS = (_TIMEOUT + _CHANGE, (LogEvent.NEW_MEMBERSHIP, PMXCFS), _REQUEST + _RESULT + _UPDATE, _FENCING)
+_ROUNDS = ({*_TIMEOUT, *_CHANGE}, {LogEvent.NEW_MEMBERSHIP, PMXCFS}, {*_REQUEST, *_RESULT, *_UPDATE}, {*_FENCING})
 _START = (LogEvent.DAEMON_STARTED, "")
 _PHASES = (_START, _TIMEOUT, _CHANGE, (PMXCFS, State.LOCK_LOST), _REQUEST, _RESULT + _UPDATE, _FENCING)
 """All stages, with causes before their effects. Within a phase, one round ends before the next begins."""
@@ -44,7 +45,7 @@ def restore_order(lines: list[LogLine]) -> list[LogLine]:
         if len(second) > 1 and _is_better(probable := _sort_by_stage(second), second, latest):
             second = probable
         ordered += sorted((line for _, line in second), key=lambda line: _HOST_RANKS.get(line.event, 0))
-        latest = [_select(earlier + second, stages)[-1:] for earlier, stages in zip(latest, _ROUNDS, strict=True)]
+        latest = [_select(second, stages)[-1:] or earlier for earlier, stages in zip(latest, _ROUNDS, strict=True)]
     return ordered
 
 
@@ -59,7 +60,7 @@ def _find_stage(event: LogEvent | None, message: Message | None, program: str, t
     return next((stage for stage in stages if stage and stage in _RANKS), "")
 
 
-def _select(lines: _Staged, stages: tuple[str, ...]) -> _Staged:
+def _select(lines: _Staged, stages: Container[str]) -> _Staged:
     return [(stage, line) for stage, line in lines if stage in stages]
 
 

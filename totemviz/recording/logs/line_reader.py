@@ -48,8 +48,8 @@ _BBCODE_TAGS = re.compile(
     r"\[/?(?:code|icode|quote|plain|pre|spoiler|size|color|font|b|i|u)(?:=[^\]]*)?\]", re.IGNORECASE
 )
 _SEPARATOR = re.compile(
-    r"[> ]*(?:"
-    r"[\w.-]{1,64}@[\w.-]{1,64}[: ][^#$]{0,200}[#$](?:\s|$)"  # root@pve1:~# journalctl
+    r"[> ]*+(?:"
+    r"[\w.-]{1,64}+@[\w.-]{1,64}[: ][^#$]{0,200}[#$](?:\s|$)"  # root@pve1:~# journalctl
     r"|\[\w{1,64}@[^]]{1,200}\][#$]"  # [root@pve1 ~]# journalctl
     r"|[#$] [a-z]|PS [A-Z]:"  # Short prompts, and that of PowerShell
     r"|(?:```|~~~)\w*\s*$|(?i:\[/?code[^]]*\])\s*$"  # The code fences of Markdown and of forums

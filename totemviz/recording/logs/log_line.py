@@ -30,6 +30,8 @@ class LogLine(msgspec.Struct, gc=False):
         is_at_startup: Whether the host or one of its daemons had just started.
         count: The number of similar lines that this line stands for.
         has_other_values: Whether some of those lines have different values from this one.
+        event: The event that the line reports, or None. It follows from `message`.
+        statuses: The statuses that the line reports. They follow from `message`.
     """
 
     number: int
@@ -46,21 +48,19 @@ class LogLine(msgspec.Struct, gc=False):
     is_at_startup: bool = False
     count: int = 1
     has_other_values: bool = False
+    event: LogEvent | None = None
+    statuses: tuple[StatedStatus, ...] = ()
+
+    def __post_init__(self) -> None:
+        # Properties would be slow, because every pass over a log reads these fields.
+        if self.message is not None and not self.lacks_values:
+            self.event = self.message.event
+            self.statuses = self.message.statuses
 
     @property
     def text(self) -> str:
         """The message without its header."""
         return self.header.text.strip()
-
-    @property
-    def event(self) -> LogEvent | None:
-        """The event that the line reports, or None."""
-        return None if self.message is None or self.lacks_values else self.message.event
-
-    @property
-    def statuses(self) -> tuple[StatedStatus, ...]:
-        """The statuses that the line reports."""
-        return () if self.message is None or self.lacks_values else self.message.statuses
 
     @property
     def is_informative(self) -> bool:

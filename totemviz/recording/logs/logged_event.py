@@ -1,6 +1,6 @@
 """The events that logs show, before they have a place in a timeline."""
 
-from typing import NamedTuple
+import msgspec
 
 from totemviz.events.events import Body
 from totemviz.events.status import State, Status
@@ -11,7 +11,7 @@ UNEXPLAINED_STATES = (State.OK, State.UNKNOWN)
 """The value of `ends` for an inferred fault, which must not replace an explicitly logged fault."""
 
 
-class LoggedEvent(NamedTuple):
+class LoggedEvent(msgspec.Struct, frozen=True, gc=False):
     """An event that a log states or implies.
 
     Attributes:

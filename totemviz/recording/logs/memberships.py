@@ -11,6 +11,7 @@ Any one of these lines is enough to report the change.
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import NamedTuple
 
 from totemviz.events.logcatalog.rows import LogEvent
@@ -44,6 +45,7 @@ class MemberChanges(NamedTuple):
 _NO_CHANGES = MemberChanges()
 
 
+@lru_cache(maxsize=1024)
 def parse_node_ids(text: str) -> tuple[int, ...]:
     """Return the node IDs in a list such as `3 1 2`, in ascending order."""
     return tuple(sorted(set(map(int, _NODE_ID.findall(text)))))

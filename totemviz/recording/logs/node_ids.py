@@ -12,6 +12,7 @@ from itertools import chain, count
 from totemviz.events.events import NodeInfo
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS_AND_HA
 from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.grouping import group_by
 from totemviz.protocols.corosync.conf import CorosyncConf, NodeConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
 from totemviz.recording.logs.line_reader import LogError
@@ -43,14 +44,15 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
     Raises:
         LogError: The logs mention too many nodes.
     """
-    candidates = _collect_candidates(logs)
+    distinct = _drop_repeats(logs)
+    candidates = _collect_candidates(logs, distinct)
     configured = _name_configured_nodes(conf, candidates) if conf is not None else {}
     # A node without a name in the file can be any of the hosts.
     ids = {name: nodeid for nodeid, name in configured.items() if name in candidates or not is_address(name)}
-    lines = list(chain(*logs.by_host.values()))
+    lines = chain(*distinct.by_host.values())
     # The nodes that the inputs mention individually, not just in member lists.
     individual_ids = known_ids.union(*map(_list_other_nodes, lines))
-    mentioned_ids = known_ids.union(configured, collect_mentioned_ids(logs))
+    mentioned_ids = known_ids.union(configured, collect_mentioned_ids(distinct))
     if max(len(mentioned_ids), len(candidates)) > MAX_NODES:
         raise LogError(f"The logs mention more than {MAX_NODES} nodes. Pass the logs from only one cluster.")
 
@@ -113,6 +115,15 @@ def _name_configured_nodes(conf: CorosyncConf, hosts: Iterable[str]) -> dict[int
     return {node.nodeid: logged.get(node.nodeid, node.name) for node in conf.nodes}
 
 
+def _drop_repeats(logs: Logs) -> Logs:
+    """Return the logs with only the first of the lines that state the same, for the rules that ignore time."""
+    by_host = {}
+    for host, lines in logs.by_host.items():
+        groups = group_by(lines, lambda line: (line.program, line.header.pid, line.event, *line.values.items()))
+        by_host[host] = [first for first, *_ in groups.values()]
+    return logs._replace(by_host=by_host)
+
+
 def _list_members(line: LogLine) -> tuple[int, ...]:
     is_listing = line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED)
     return parse_members(line) if is_listing else parse_changes(line).joined
@@ -123,18 +134,21 @@ def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
     return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else parse_changes(line).left
 
 
-def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
-    """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict."""
+def _collect_candidates(logs: Logs, distinct: Logs) -> dict[str, set[int]]:
+    """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict.
+
+    `distinct` is `logs` without repeats.
+    """
     candidates: dict[str, set[int]] = {}
     if not logs.has_times:
         candidates = {line.host: set() for line in logs.untimed}
-    pmxcfs_candidates = _find_pmxcfs_candidates(logs)
-    for host, lines in logs.by_host.items():
+    pmxcfs_candidates = _find_pmxcfs_candidates(distinct)
+    for host, lines in distinct.by_host.items():
         constraints = [ids for ids in map(_find_own_ids, lines) if ids]
         if constraints:
             possible_ids = set.intersection(*constraints)
         else:
-            possible_ids = _find_stopped_ids(lines) or pmxcfs_candidates.get(host, set())
+            possible_ids = _find_stopped_ids(logs.by_host[host]) or pmxcfs_candidates.get(host, set())
         # A node's Totem log lists that node as joined only in its first, single-node membership. If that membership
         # never finished synchronizing, `Sync joined` can list the node again.
         totem_lines = (line for line in lines if line.event is not LogEvent.MEMBERS_JOINED)
@@ -203,10 +217,11 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     left_ns: dict[int, int] = {}
     pmxcfs_ids: set[int] = set()
     for line in lines:
-        left_ns |= dict.fromkeys(parse_changes(line).left, line.time_ns)
+        for nodeid in parse_changes(line).left:
+            left_ns[nodeid] = line.time_ns
         if line.event is LogEvent.PMXCFS_MEMBERS:  # HA also reports a node as missing if only pmxcfs has stopped.
-            left_ns |= dict.fromkeys(pmxcfs_ids - parse_process_nodes(line), line.time_ns)
-            pmxcfs_ids = parse_process_nodes(line)
+            previous_ids, pmxcfs_ids = pmxcfs_ids, parse_process_nodes(line)
+            left_ns |= dict.fromkeys(previous_ids - pmxcfs_ids, line.time_ns)
         elif line.event is LogEvent.HOST_MISSED:
             since_ns = line.time_ns - _HA_NOTICES_NS
             yield line.values["host"], {nodeid for nodeid, time_ns in left_ns.items() if time_ns >= since_ns}

@@ -10,6 +10,8 @@ from bisect import bisect
 from collections import deque
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from totemviz.events.logcatalog import matcher
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PMXCFS_AND_HA, LineMatch
 from totemviz.events.logcatalog.rows import PLACEHOLDER, LogEvent, Message
@@ -197,11 +199,7 @@ class _LogParser:
         match = None if is_unrelated or _is_verbose(header) else self._look_up(number, header, is_cut=is_cut)
         is_user_session = header.process == "systemd" and header.pid > 1  # It logs a shutdown at each logout.
         if match is not None and not is_user_session:
-            line = self._make_line(number, _restore_text(header, match.message))
-            line.message = match.message
-            line.values = match.values
-            line.lacks_values = match.lacks_values
-            line.program = line.program or match.message.programs[0]
+            line = self._make_known_line(number, _restore_text(header, match.message), match)
             line.count = count
             if line.time_ns == NO_TIME and header.stamp_format not in ("", "boot"):  # An uptime isn't a time of day.
                 self._damaged.add(Damage.TIME, number)
@@ -230,12 +228,24 @@ class _LogParser:
             self._damaged.add(Damage.EXTRA_TEXT, number)
         return match
 
-    def _make_line(self, number: int, header: SplitLogLine) -> LogLine:
+    def _make_known_line(self, number: int, header: SplitLogLine, match: LineMatch) -> LogLine:
         time_ns, utc_offset_ns = self._timestamps.parse(header.stamp_format, header.stamp)
-        return LogLine(number, time_ns, utc_offset_ns, header.node, header.process or header.tag, header)
+        program = header.process or header.tag or match.message.programs[0]
+        return LogLine(
+            number,
+            time_ns,
+            utc_offset_ns,
+            header.node,
+            program,
+            header,
+            match.message,
+            match.values,
+            match.lacks_values,
+        )
 
     def _make_unknown_line(self, number: int, header: SplitLogLine) -> LogLine:
-        line = self._make_line(number, header)
+        time_ns, utc_offset_ns = self._timestamps.parse(header.stamp_format, header.stamp)
+        line = LogLine(number, time_ns, utc_offset_ns, header.node, header.process or header.tag, header)
         line.is_unknown_error = is_notable_error(header) and look_up(header, might_be_pasted=False) is None
         return line
 
@@ -273,7 +283,7 @@ def _restore_text(header: SplitLogLine, message: Message) -> SplitLogLine:
     wording = message.patterns[0]
     if header.text == wording or len(message.patterns) > 1 or PLACEHOLDER.search(wording):
         return header
-    return header._replace(text=wording)
+    return replace(header, text=wording)
 
 
 def _is_verbose(header: SplitLogLine) -> bool:
@@ -287,4 +297,4 @@ def _unwrap_repeats(header: SplitLogLine) -> tuple[SplitLogLine, int]:
         return header, 1
     count, text = repeated.groups()
     inner = split_line(text)
-    return header._replace(tag=inner.tag or header.tag, text=inner.text), int(count)
+    return replace(header, tag=inner.tag or header.tag, text=inner.text), int(count)

@@ -7,6 +7,8 @@ without it. The node that reports this is the witness.
 from collections import defaultdict
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from totemviz.events.events import HostLinkChanged, NodeBooted, ProcessStarted
 from totemviz.events.logcatalog.matcher import COROSYNC
 from totemviz.events.logcatalog.rows import LogEvent
@@ -29,7 +31,7 @@ def date_restarts(events: list[LoggedEvent]) -> None:
     """
     for index, event in enumerate(events):
         if event.state is State.RESTARTED and (missed_ns := _find_first_missed_ns(events, index)):
-            events[index] = event._replace(time_ns=missed_ns, rule=Rule.RESTART)
+            events[index] = replace(event, time_ns=missed_ns, rule=Rule.RESTART)
     events.sort(key=lambda event: event.time_ns)
 
 
@@ -82,6 +84,9 @@ class _SilenceFinder:
     def read(self, event: LoggedEvent) -> None:
         witness = event.node
         match event.body:
+            case Log():
+                if _is_from_running_corosync(event.line):
+                    self._seen_ns[witness] = event.time_ns
             case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
                 self._timeouts_ns[witness] = event.time_ns
             case Status(state=State.KNET_DOWN, peers=peers):
@@ -98,8 +103,6 @@ class _SilenceFinder:
                 self._seen_ns[witness] = event.time_ns
             case ProcessStarted(process=process) if process == COROSYNC:
                 self._on_start(witness)
-        if isinstance(event.body, Log) and _is_from_running_corosync(event.line):
-            self._seen_ns[witness] = event.time_ns
 
     def _note_missing(self, nodes: Iterable[int], notice: LoggedEvent) -> None:
         """Record when a witness lost contact with `nodes`. After a recent token timeout, use the timeout's time."""

@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from totemviz.recording.logs.damaged_lines import Damage, DamagedLines
 from totemviz.recording.logs.json_lines import JSON_START, iter_json_lines, list_json_joins, might_end_json
@@ -23,7 +24,7 @@ from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
 _EXPORT_STARTS = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
 _SHORT_BINARY_VALUE = re.compile(r"([\x01-\x7f])\0{7}(.*)")
 """A length in eight bytes, and a value. Saving an export as text leaves a length below 128 intact."""
-_VERBOSE_HEADER = re.compile(r"[^\[]{0,60}\[s=[0-9a-f]+;.{0,200};t=([0-9a-f]{1,16});")
+_VERBOSE_HEADER = re.compile(r"[^\[]{0,60}+\[s=[0-9a-f]+;.{0,200};t=([0-9a-f]{1,16});")
 """The line before the fields of a verbose entry. Its `t` value is the time in microseconds."""
 
 # The source's time is when the message was sent. If journald is blocked, it receives the message much later.
@@ -185,7 +186,7 @@ def _read_json_text(text: str) -> list[SplitLogLine] | None:
 def _find_records(value: object) -> Iterator[Mapping[str, Any]]:
     if isinstance(value, dict) and "__CURSOR" in value:
         yield value  # The journal's records have no nested objects.
-    elif isinstance(value, dict) and any(isinstance(value.get(name), str | list) for name in _MESSAGE_FIELDS):
+    elif isinstance(value, dict) and any(isinstance(value.get(name), (str, list)) for name in _MESSAGE_FIELDS):
         yield _flatten(value)
     elif isinstance(value, dict):
         yield from _find_records(list(value.values()))
@@ -220,8 +221,8 @@ def _convert_record(fields: Mapping[str, Any]) -> list[SplitLogLine]:
         if header is None:
             header = build_split_log_line(stamp_format, stamp, node, program, pid, clean_line(message))
         elif not header.stamp_format:
-            header = header._replace(stamp_format=stamp_format, stamp=stamp, node=header.node or node)
-        headers.append(header._replace(boot_id=boot_id))
+            header = replace(header, stamp_format=stamp_format, stamp=stamp, node=header.node or node)
+        headers.append(replace(header, boot_id=boot_id))
     return headers
 
 
@@ -251,7 +252,8 @@ def _normalize_timestamp(time: str) -> tuple[str, str]:
     if _UNIX_TIME.fullmatch(time):
         digits = time.replace(".", "")
         micros = int(digits.ljust(_MICROSECOND_DIGITS, "0")[:_MICROSECOND_DIGITS])
-        return "iso", f"{_EPOCH + timedelta(microseconds=micros):%Y-%m-%dT%H:%M:%S.%f}Z"
+        utc = _EPOCH + timedelta(microseconds=micros)
+        return "iso", utc.isoformat(timespec="microseconds").replace("+00:00", "Z")
     without_kibana_separators = time.replace(",", "", 1).replace(" @", "", 1)
     match = re.match(TIMESTAMP_PATTERN, without_kibana_separators)
     if match is None:

@@ -22,7 +22,9 @@
 
 import re
 from functools import cache, lru_cache
-from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
 
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, list_programs, might_be_library_message
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
@@ -31,7 +33,7 @@ UNRELATED_PROCESS = ""
 """The `process` of a line from a program that is irrelevant to the cluster."""
 
 
-class SplitLogLine(NamedTuple):
+class SplitLogLine(msgspec.Struct, frozen=True, gc=False):
     """A log line, split into its header fields and its text. Missing fields are empty or 0.
 
     Attributes:
@@ -57,9 +59,6 @@ class SplitLogLine(NamedTuple):
     channel: str = ""
     boot_id: str = ""
 
-
-_STAMP_FIELD_COUNT: Final = 2
-"""The number of fields at the start of a `SplitLogLine` that describe its timestamp."""
 
 # Headers and their components
 _LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
@@ -160,7 +159,7 @@ def split_log_line(line: str) -> SplitLogLine | None:
     stamp_format = timestamp.lastgroup or ""
     stamp = timestamp[stamp_format]
     rest = line[timestamp.end() :]
-    parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[_STAMP_FIELD_COUNT:])
+    parsed = replace(_split_after_timestamp(rest), stamp_format=stamp_format, stamp=stamp)
     names_program = bool(parsed.pid) or (parsed.process in list_programs() and " " not in parsed.node)
     is_from_dmesg = stamp_format in ("boot", "ctime") and not names_program
     if is_from_dmesg:
@@ -176,7 +175,7 @@ def _split_without_timestamp(line: str) -> SplitLogLine | None:
         parsed = split_log_line(line[container.end() :])
         if parsed is None or parsed.node:
             return parsed
-        return parsed._replace(node=container["service"] or container["pod"])
+        return replace(parsed, node=container["service"] or container["pod"])
     if prefix := _PREFIX_BEFORE_TIMESTAMP.match(line):
         return split_log_line(line[prefix.end() :].rstrip('",'))
     if fragment := _split_fragment(line):

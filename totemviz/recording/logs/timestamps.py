@@ -8,6 +8,7 @@ file was written. Times since boot aren't used, because they can't be compared w
 import re
 import tomllib
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 from pathlib import Path
 
 from totemviz.sentinels import MAX_TIME_NS, NO_TIME
@@ -165,6 +166,7 @@ def _parse_seconds_ns(text: str) -> int:
     return int(seconds) * SECOND + int(fraction[:_NANOSECOND_DIGITS].ljust(_NANOSECOND_DIGITS, "0"))
 
 
+@lru_cache(maxsize=16)  # Without fractions of a second, consecutive lines often have the same timestamp.
 def _parse_iso(stamp: str) -> tuple[int, int | None]:
     """Return the (local time, UTC offset or None) of an ISO 8601 timestamp, in nanoseconds."""
     parsed = datetime.fromisoformat(stamp.replace(",", ".").replace(" +", "+").replace(" -", "-"))

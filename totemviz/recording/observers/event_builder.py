@@ -327,7 +327,7 @@ class EventBuilder:
 
     def _is_arrival_evident(self, time_ns: int, message: wire.TotemMessage, node: int) -> bool:
         """Return whether later traffic shows that `node` received a message that was seen only in transit."""
-        if isinstance(message, wire.Join | wire.HoldCancel):  # The ring can continue without these messages.
+        if isinstance(message, (wire.Join, wire.HoldCancel)):  # The ring can continue without these messages.
             return False
         ring = self._traffic.rings.by_id[message.ring_id]
         if isinstance(message, wire.Mcast) and ring.requested_ns.get(message.seq, 0) > time_ns:
@@ -340,12 +340,12 @@ class EventBuilder:
         """Add a `DatagramSent`, which counts as inferred until a capture shows the departure."""
         source, _, data = key
         message = _decode_cached(data)
-        target = receiver if isinstance(message, wire.Token | wire.CommitToken) else ALL_NODES
+        target = receiver if isinstance(message, (wire.Token, wire.CommitToken)) else ALL_NODES
         body = ev.DatagramSent(source, target, wire.peek_type_name(data), data)
         sent = _Transmission(self._pending.add(time_ns, source, body, rule=Rule.PACKET_HEADERS))
         self._in_transit.setdefault(key, []).append(sent)
         self._observers[source].handle_sent(message, sent.event, target)
-        if isinstance(message, wire.Join | wire.MergeDetect):  # Nodes without a capture might react to these.
+        if isinstance(message, (wire.Join, wire.MergeDetect)):  # Nodes without a capture might react to these.
             for node, observer in self._observers.items():
                 if node != source and not observer.is_captured:
                     observer.note_possible_cause(message, sent.event)

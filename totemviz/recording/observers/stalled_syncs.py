@@ -139,7 +139,7 @@ def _iter_group_messages(multicasts: dict[int, _Multicast]) -> Iterator[_GroupMe
         with suppress(ValueError):  # The packet is malformed, or resends a message of an old ring.
             for data in reassembler.receive(node, packet.payload):
                 _, body = decode_message(data)
-                if not isinstance(body, CpgMcast | ProcJoin | ProcLeave) or body.group.rstrip(b"\0") != _DCDB_GROUP:
+                if not isinstance(body, (CpgMcast, ProcJoin, ProcLeave)) or body.group.rstrip(b"\0") != _DCDB_GROUP:
                     continue
                 if isinstance(body, CpgMcast):
                     type_number = int.from_bytes(body.payload[_DFSM_TYPE_FIELD], "little")
