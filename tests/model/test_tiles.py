@@ -12,7 +12,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.why import explain_event
-from totemviz.model.tiles import MAX_MAIN_TILES, list_outcomes
+from totemviz.model.tiles import MAX_MAIN_TILES, Edge, Incident, Tile, list_outcomes
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
@@ -47,6 +47,17 @@ def test_the_dominoes_of_the_article_form_one_chain():
     assert set(pairwise(chain[:7])) <= set(incident.list_arrows(chain))
     assert len(chain) == MAX_MAIN_TILES < len(incident.tiles)
     assert not incident.is_uncertain
+
+
+def test_an_arrow_is_left_out_if_other_arrows_imply_it():
+    (span, *_) = report((1, 1, BLOCKED)).spans
+    root = Tile(Edge.START, [span], [], number=1)
+    left = Tile(Edge.START, [span], [root], number=2)
+    right = Tile(Edge.START, [span], [root], number=3)
+    last = Tile(Edge.START, [span], [root, left, right], number=4)
+    incident = Incident([root, left, right, last])
+    assert incident.list_ancestors(last) == [root, left, right]
+    assert incident.list_arrows(incident.tiles) == [(root, left), (root, right), (right, last), (left, last)]
 
 
 def test_an_arrow_bridges_the_tiles_that_are_left_out():

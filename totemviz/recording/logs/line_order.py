@@ -5,7 +5,6 @@ of order seems to begin another round. The lines of a second are sorted only if 
 or if their order is impossible, so a log in its true order stays as it is.
 """
 
-from collections.abc import Container
 from functools import cache
 from itertools import groupby, pairwise
 from math import inf
@@ -24,7 +23,12 @@ _REQUEST = (LogEvent.PMXCFS_MEMBERS, DfsmMode.START_SYNC.text, LogEvent.PMXCFS_S
 _RESULT = (LogEvent.PMXCFS_STATES_RECEIVED, LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
 _UPDATE = (LogEvent.PMXCFS_UPDATED, DfsmMode.SYNCED.text)
 _FENCING = (State.AWAITING_LOCK, State.LOCK_EXPIRED, State.INACTIVE)
-_ROUNDS = ({*_TIMEOUT, *_CHANGE}, {LogEvent.NEW_MEMBERSHIP, PMXCFS}, {*_REQUEST, *_RESULT, *_UPDATE}, {*_FENCING})
+_ROUNDS: tuple[set[str], ...] = (
+    {*_TIMEOUT, *_CHANGE},
+    {LogEvent.NEW_MEMBERSHIP, PMXCFS},
+    {*_REQUEST, *_RESULT, *_UPDATE},
+    {*_FENCING},
+)
 _START = (LogEvent.DAEMON_STARTED, "")
 _PHASES = (_START, _TIMEOUT, _CHANGE, (PMXCFS, State.LOCK_LOST), _REQUEST, _RESULT + _UPDATE, _FENCING)
 """All stages, with causes before their effects. Within a phase, one round ends before the next begins."""
@@ -60,7 +64,7 @@ def _find_stage(event: LogEvent | None, message: Message | None, program: str, t
     return next((stage for stage in stages if stage and stage in _RANKS), "")
 
 
-def _select(lines: _Staged, stages: Container[str]) -> _Staged:
+def _select(lines: _Staged, stages: set[str]) -> _Staged:
     return [(stage, line) for stage, line in lines if stage in stages]
 
 

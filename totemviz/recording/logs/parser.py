@@ -62,7 +62,8 @@ def parse_log(source: InputSource) -> list[LogLine]:
         UserError: Some of the text has an unsupported encoding.
         OSError: The file can't be read.
     """
-    return _LogParser(source).parse()
+    with source:
+        return _LogParser(source).parse()
 
 
 class _LogParser:
