@@ -83,7 +83,7 @@ def _outline(lines: _Staged) -> object:
     """Return the facts for which only one order is possible: the rings, and each daemon's processes and starts."""
     by_daemon = (line for name in (COROSYNC, PMXCFS) for _, line in lines if line.program == name and line.header.pid)
     pids = [(line.header.pid, line.event is LogEvent.DAEMON_STARTED) for line in by_daemon]
-    return pids, _select(lines, (LogEvent.NEW_MEMBERSHIP, LogEvent.MEMBERS_FAILED))
+    return pids, _select(lines, {LogEvent.NEW_MEMBERSHIP, LogEvent.MEMBERS_FAILED})
 
 
 def _sort_by_stage(staged: _Staged) -> _Staged:
