@@ -8,7 +8,9 @@ never guessed.
 import re
 from bisect import bisect
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
 
 from totemviz.events.logcatalog import matcher
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PMXCFS_AND_HA, LineMatch
@@ -60,16 +62,8 @@ def parse_log(source: InputSource) -> list[LogLine]:
         UserError: Some of the text has an unsupported encoding.
         OSError: The file can't be read.
     """
-    return _LogParser(source).parse()
-
-
-def _read_checked_blocks(source: InputSource) -> Iterator[str]:
-    start = source.first_block
-    number = 1
-    for block in read_blocks(source):
-        refuse_wrong_encoding(block, source.name, start, number)
-        number += block.count("\n") + 1
-        yield block
+    with source:
+        return _LogParser(source).parse()
 
 
 class _LogParser:
@@ -77,15 +71,15 @@ class _LogParser:
 
     def __init__(self, source: InputSource) -> None:
         self._source = source
-        self._window = LineWindow(_read_checked_blocks(source))
+        self._window = LineWindow(self._read_checked_blocks())
         self._damaged = DamagedLines()
         self._cuts = CutDetector(self._window)
         self._joiner = LineJoiner(self._window, self._damaged)
         self._records = RecordReader(self._window, self._damaged)
         self._timestamps = TimestampParser(source.mtime_s)
         self._kept = FloodFilter(self._window)
-        self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
-        """The (line number, content) of the latest lines that weren't kept."""
+        self._skipped: deque[tuple[int, Sequence[str | SplitLogLine]]] = deque(maxlen=_FINAL_LINES)
+        """The latest runs of lines that weren't kept, as (number of the first line, lines)."""
         self._read_count = 0
         """The number of lines that have been read or skipped."""
         self._unrelated_programs: set[str] = set()
@@ -109,17 +103,23 @@ class _LogParser:
         self._source.warnings += self._damaged.iter_warnings(self._source.name)
         return sorted(self._kept.lines, key=lambda line: line.number)
 
+    def _read_checked_blocks(self) -> Iterator[str]:
+        start = self._source.first_block
+        for block in read_blocks(self._source):
+            refuse_wrong_encoding(block, self._source.name, start, self._window.loaded_count + 1)
+            yield block
+
     def _note_skipped_lines(self, last_number: int) -> None:
         """Remember the lines up to `last_number` that the window has passed over."""
         if count := min(last_number - self._read_count, _FINAL_LINES):
             texts = self._window.list_recent(count + self._window.number - last_number)[:count]
-            self._skipped.extend(enumerate(texts, last_number - count + 1))
+            self._skipped.append((last_number - count + 1, texts))
 
     def _read_line(self, text: str) -> None:
         number = self._window.number
         is_unrelated = _peek_at_program(text) in self._unrelated_programs and not matcher.might_be_library_message(text)
         if is_unrelated and not self._awaits_timestamp and not self._might_be_pasted(number):
-            self._skipped.append((number, text))
+            self._skipped.append((number, [text]))
             self._window.skip_same_shape()
         elif len(text) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(text):
             self._damaged.add(Damage.GARBLED, number)
@@ -200,11 +200,7 @@ class _LogParser:
         match = None if is_unrelated or _is_verbose(header) else self._look_up(number, header, is_cut=is_cut)
         is_user_session = header.process == "systemd" and header.pid > 1  # It logs a shutdown at each logout.
         if match is not None and not is_user_session:
-            line = self._make_line(number, _restore_text(header, match.message))
-            line.message = match.message
-            line.values = match.values
-            line.lacks_values = match.lacks_values
-            line.program = line.program or match.message.programs[0]
+            line = self._make_known_line(number, _restore_text(header, match.message), match)
             line.count = count
             if line.time_ns == NO_TIME and header.stamp_format not in ("", "boot"):  # An uptime isn't a time of day.
                 self._damaged.add(Damage.TIME, number)
@@ -214,7 +210,7 @@ class _LogParser:
         if is_error or (header.stamp and self._awaits_timestamp):
             self._keep(self._make_unknown_line(number, header))
         else:
-            self._skipped.append((number, header))
+            self._skipped.append((number, [header]))
         return match is None and not is_error
 
     def _look_up(self, number: int, header: SplitLogLine, *, is_cut: bool) -> LineMatch | None:
@@ -233,12 +229,24 @@ class _LogParser:
             self._damaged.add(Damage.EXTRA_TEXT, number)
         return match
 
-    def _make_line(self, number: int, header: SplitLogLine) -> LogLine:
+    def _make_known_line(self, number: int, header: SplitLogLine, match: LineMatch) -> LogLine:
         time_ns, utc_offset_ns = self._timestamps.parse(header.stamp_format, header.stamp)
-        return LogLine(number, time_ns, utc_offset_ns, header.node, header.process or header.tag, header)
+        program = header.process or header.tag or match.message.programs[0]
+        return LogLine(
+            number,
+            time_ns,
+            utc_offset_ns,
+            header.node,
+            program,
+            header,
+            match.message,
+            match.values,
+            match.lacks_values,
+        )
 
     def _make_unknown_line(self, number: int, header: SplitLogLine) -> LogLine:
-        line = self._make_line(number, header)
+        time_ns, utc_offset_ns = self._timestamps.parse(header.stamp_format, header.stamp)
+        line = LogLine(number, time_ns, utc_offset_ns, header.node, header.process or header.tag, header)
         line.is_unknown_error = is_notable_error(header) and look_up(header, might_be_pasted=False) is None
         return line
 
@@ -252,9 +260,10 @@ class _LogParser:
 
     def _keep_final_lines(self) -> None:
         """Keep the errors among the latest skipped lines, and the last of these lines that has a time."""
+        skipped = [pair for first_number, texts in self._skipped for pair in enumerate(texts, first_number)]
         lines = [
             self._make_unknown_line(number, split_line(text) if isinstance(text, str) else text)
-            for number, text in self._skipped
+            for number, text in skipped[-_FINAL_LINES:]
         ]
         last = next((line for line in reversed(lines) if line.time_ns != NO_TIME), None)
         self._kept.lines += (line for line in lines if line.is_unknown_error or line is last)
@@ -275,7 +284,7 @@ def _restore_text(header: SplitLogLine, message: Message) -> SplitLogLine:
     wording = message.patterns[0]
     if header.text == wording or len(message.patterns) > 1 or PLACEHOLDER.search(wording):
         return header
-    return header._replace(text=wording)
+    return replace(header, text=wording)
 
 
 def _is_verbose(header: SplitLogLine) -> bool:
@@ -289,4 +298,4 @@ def _unwrap_repeats(header: SplitLogLine) -> tuple[SplitLogLine, int]:
         return header, 1
     count, text = repeated.groups()
     inner = split_line(text)
-    return header._replace(tag=inner.tag or header.tag, text=inner.text), int(count)
+    return replace(header, tag=inner.tag or header.tag, text=inner.text), int(count)
