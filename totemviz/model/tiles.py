@@ -218,13 +218,12 @@ class Incident:
 
     def list_arrows(self, tiles: Iterable[Tile]) -> list[tuple[Tile, Tile]]:
         """Return the (cause, effect) pairs among `tiles`, including those that are linked through omitted tiles."""
+        import networkx  # noqa: PLC0415 - The import is slow, and only pictures need it.
+
         shown = set(tiles)
-        arrows: list[tuple[Tile, Tile]] = []
-        for effect in shown:
-            causes = shown.intersection(self._ancestors.get(effect, ()))
-            nearest = causes.difference(*(self._ancestors.get(cause, ()) for cause in causes))
-            arrows += ((cause, effect) for cause in nearest)
-        return sorted(arrows, key=lambda arrow: _rank_arrow(*arrow))
+        arrows = [(cause, tile) for tile in shown for cause in shown.intersection(self._ancestors.get(tile, ()))]
+        reduced = networkx.transitive_reduction(networkx.DiGraph(arrows))
+        return sorted(reduced.edges, key=lambda arrow: _rank_arrow(*arrow))
 
     @cached_property
     def ranking(self) -> list[Tile]:
