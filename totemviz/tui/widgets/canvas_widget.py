@@ -1,5 +1,6 @@
 """The base class of the widgets that draw the session on a canvas."""
 
+from functools import lru_cache
 from itertools import groupby
 from typing import ClassVar
 
@@ -14,13 +15,19 @@ from textual.widget import Widget
 from totemviz.sanitize import escape_controls
 from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked, SeekToEvent
-from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.canvas import Canvas, Hotspot, Row
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
 
 INDEXING_DELAY_S = 0.02
 """The pause between two frames of a widget that is still reading a long timeline."""
+
+
+@lru_cache(maxsize=512)
+def _create_strip(row: Row, palette: Palette) -> Strip:
+    """Render a row. Rows often return, such as after a sprite has passed through them, or when a list scrolls."""
+    return Strip(row.render(palette)).adjust_cell_length(len(row.characters))
 
 
 class Navigable:
@@ -84,7 +91,7 @@ class CanvasWidget(Widget):
     def canvas(self) -> Canvas:
         """The picture on the screen, which is drawn first if it is out of date."""
         previous = self._canvas
-        width, height = self.size
+        width, height = self.region.size  # `size` would first add up the borders and the padding.
         is_resized = (previous.width, previous.height) != (width, height)
         if is_resized or not self._is_canvas_current:
             self._is_canvas_current = True
@@ -146,7 +153,7 @@ class CanvasWidget(Widget):
         if y >= canvas.height:
             return Strip.blank(canvas.width)
         if y not in self._strips:
-            self._strips[y] = Strip(canvas.render_row(y, self.palette)).adjust_cell_length(canvas.width)
+            self._strips[y] = _create_strip(canvas.read_row(y), self.palette)
         return self._strips[y]
 
     # The mouse

@@ -112,8 +112,7 @@ class RingTracks:
 
     def draw_curve(self, curve: Curve, color: Paint) -> None:
         """Draw a curve with Braille dots."""
-        for cell, character in plot(curve).items():
-            self._canvas.put(*cell, character, color)
+        self._canvas.scatter(plot(curve), color)
 
     def draw_hop(self, hop: Curve, color: Paint, mark: str = "") -> None:
         """Draw the token's path to the next node, with `mark` in the middle. The default is an arrowhead."""
