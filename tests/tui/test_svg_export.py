@@ -160,3 +160,13 @@ def test_export_names_a_textual_version_that_breaks_it(monkeypatch: pytest.Monke
     result = run_totemviz("export", "--for", "1ms", "--animation", "run.svg")
     assert (result.returncode, result.stderr.count("\n")) == (2, 1)
     assert "Textual 8.99.0" in result.stderr
+
+
+@pytest.mark.slow
+def test_same_run_gives_the_same_animation(tmp_path: Path) -> None:
+    """The token circles during the wait for the fault, and its place must not depend on the wall clock."""
+    (tmp_path / "run.toml").write_text(POWER_LOSS.replace("3s", "9s"))
+    for name in "first.svg", "second.svg":
+        result = run_totemviz("export", "run.toml", "--animation", name, "--from", "3s", "--for", "10s", cwd=tmp_path)
+        assert result.returncode == 0, result.stderr
+    assert (tmp_path / "first.svg").read_bytes() == (tmp_path / "second.svg").read_bytes()

@@ -38,7 +38,7 @@ class ExportedScreen(Protocol):
     workspace: Workspace
     render_context: RenderContext | None
 
-    def redraw_for_export(self) -> None: ...
+    def redraw_for_export(self, start_s: float) -> None: ...
 
 
 class Keyframe(NamedTuple):
@@ -148,7 +148,7 @@ def capture_keyframes_job(
 
     def show(moment: Moment, drawn: Session, *, is_wait: bool = False) -> None:
         workspace.playback.pose(moment, is_wait=is_wait)
-        screen.redraw_for_export()
+        screen.redraw_for_export(sum(frame.duration_s for frame in frames))
         if drawn is not session and (context := screen.render_context) is not None:
             drawn.seek_exactly(session.moment)
             screen.render_context = msgspec.structs.replace(context, session=drawn, only_stage_changed=False)

@@ -91,7 +91,7 @@ class CanvasWidget(Widget):
     def canvas(self) -> Canvas:
         """The picture on the screen, which is drawn first if it is out of date."""
         previous = self._canvas
-        width, height = self.region.size  # `size` would first add up the borders and the padding.
+        width, height = self.size
         is_resized = (previous.width, previous.height) != (width, height)
         if is_resized or not self._is_canvas_current:
             self._is_canvas_current = True
