@@ -8,7 +8,7 @@ from tests.recording.recordings import SHIPPED
 PRINT_CATALOG_LOADS = """
 import sys
 
-from totemviz.cli import cli
+from totemviz.cli.root import cli
 from totemviz.events.logcatalog.matcher import list_messages
 
 cli.main(["explain", *sys.argv[1:]], standalone_mode=False)

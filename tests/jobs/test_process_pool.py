@@ -20,6 +20,15 @@ def test_only_the_children_avoid_importing_from_the_current_directory(monkeypatc
 KILLED_PROGRAM = """
 import os, signal, time
 from totemviz.jobs.process_pool import open_process_pool
+with open_process_pool(2) as pool:
+    pool.submit(time.sleep, 100)
+    pool.submit(int).result()
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+KILLED_PROGRAM_WITH_NESTED_POOLS = """
+import os, signal, time
+from totemviz.jobs.process_pool import open_process_pool
 def kill_program(pid):
     os.kill(pid, signal.SIGKILL)
     time.sleep(100)
@@ -31,9 +40,15 @@ with open_process_pool(2) as pool:
 """
 
 
-@pytest.mark.needs("linux")
-def test_children_and_their_children_end_if_the_parent_is_killed():
-    command = [sys.executable, "-c", KILLED_PROGRAM]
+@pytest.mark.parametrize(
+    "program",
+    [
+        pytest.param(KILLED_PROGRAM, marks=pytest.mark.needs("unix"), id="children"),
+        pytest.param(KILLED_PROGRAM_WITH_NESTED_POOLS, marks=pytest.mark.needs("linux"), id="grandchildren"),
+    ],
+)
+def test_busy_and_idle_children_end_if_the_parent_is_killed(program):
+    command = [sys.executable, "-c", program]
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as parent:
         try:
             parent.communicate(timeout=50)  # The pipe stays open until the last child has exited.

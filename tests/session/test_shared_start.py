@@ -6,7 +6,7 @@ from totemviz.errors import SimulationLimitError
 from totemviz.jobs import run_job
 from totemviz.session.runs import shared_start
 from totemviz.session.runs.outcome import measure_outcome
-from totemviz.session.runs.trials import Trial, run_trial, run_trial_job
+from totemviz.session.runs.trials import Trial, _find_start, run_trial, run_trial_job
 
 pytestmark = pytest.mark.needs("linux")
 
@@ -67,6 +67,13 @@ def test_start_ends_in_time_and_has_the_seed_of_the_trial(scenario_text, repetit
 def test_run_that_is_too_long_is_reported():
     with pytest.raises(SimulationLimitError, match="100 events"):
         run_trial(Trial(write_scenario(POWER_LOSS), 0, read_run, max_events=100))
+
+
+def test_busy_start_ends_early(monkeypatch):
+    monkeypatch.setattr(shared_start, "MAX_START_EVENTS", 2000)
+    trial = Trial(write_scenario(POWER_LOSS), 0, read_run)
+    assert run_trial(trial) == run_job(run_trial_job(trial))
+    assert 2000 <= _find_start(trial).world.event_count < 3000
 
 
 def read_run_and_storage(session):

@@ -82,7 +82,7 @@ def _upgrade_from_4(document: Table) -> None:
 
 
 def _keep_guessed_speeds(document: Table) -> None:
-    """In format 4, an unknown write speed had another guess."""
+    """Format 4 guessed a missing write speed differently."""
     for interventions in _iter_intervention_lists(document):
         for intervention in interventions:
             if intervention.get("action") == "set_disk":

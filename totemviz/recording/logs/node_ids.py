@@ -116,7 +116,7 @@ def _name_configured_nodes(conf: CorosyncConf, hosts: Iterable[str]) -> dict[int
 
 
 def _drop_repeats(logs: Logs) -> Logs:
-    """Return the logs with only the first of the lines that state the same, for the rules that ignore time."""
+    """Return the logs with only the first of each set of equivalent lines, for the rules that ignore time."""
     by_host = {}
     for host, lines in logs.by_host.items():
         groups = group_by(lines, lambda line: (line.program, line.header.pid, line.event, *line.values.items()))

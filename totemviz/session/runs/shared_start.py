@@ -13,11 +13,13 @@ from importlib import import_module
 from msgspec.structs import replace
 
 from totemviz.events.timeline import CompressedTimeline
-from totemviz.jobs import run_job
 from totemviz.session.simulation import Simulation
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import DEFAULT_STOP_AFTER, READY_TIME, Scenario, resolve_scenario
 from totemviz.sim.scenario_files import dump_scenario, parse_scenario
+
+MAX_START_EVENTS = 500_000
+"""The size at which a start ends early, so that it fits in memory, and each run can enforce its own limit."""
 
 
 def find_shared_start(scenario: Scenario, seed: int) -> Simulation | None:
@@ -36,12 +38,15 @@ def find_shared_start(scenario: Scenario, seed: int) -> Simulation | None:
 @lru_cache(maxsize=1)
 def _simulate_start(scenario_text: str, until_ns: int) -> Simulation:
     gc.collect()  # An earlier start has reference cycles.
-    import_module("jinja2")  # Otherwise, every fork would import it to word its outcome.
+    import_module("jinja2")  # Otherwise, every fork would import it to format its outcome.
     scenario, conf = resolve_scenario(parse_scenario(scenario_text, "scenario"), "scenario")
     # The events must stay in memory, because forked processes would all write to the same file.
     session = Simulation(scenario, conf, CompressedTimeline(max_bytes_in_memory=sys.maxsize))
     weakref.finalize(session, session.world.close_disks)
     session.cursor.keeps_fine_checkpoints = False
-    run_job(run_world_job(session.world, until_ns), lambda _: session.read_new_events())
+    for _ in run_world_job(session.world, until_ns):
+        session.read_new_events()
+        if session.world.event_count >= MAX_START_EVENTS:
+            break
     session.read_new_events()
     return session

@@ -266,7 +266,7 @@ class FaultMenuEntry(NamedTuple):
 
 
 def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
-    """Return up to five common actions for a node's current state, with any repairs first, led by its own.
+    """Return up to five common actions for a node's current state, beginning with its repairs and those of links.
 
     Each action can run with its `default` input.
     """

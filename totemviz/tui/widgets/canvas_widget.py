@@ -26,7 +26,7 @@ INDEXING_DELAY_S = 0.02
 
 @lru_cache(maxsize=512)
 def _create_strip(row: Row, palette: Palette) -> Strip:
-    """Render a row. Rows often return, such as after a sprite has passed through them, or when a list scrolls."""
+    """Render a row. The same row is often drawn again, such as after a sprite has passed, or when a list scrolls."""
     return Strip(row.render(palette)).adjust_cell_length(len(row.characters))
 
 
