@@ -119,6 +119,14 @@ def start_with_empty_directories(tmp_path_factory):
         yield
 
 
+@pytest.fixture(scope="session", autouse=True)
+def finish_jobs_without_a_dialog():
+    """Otherwise, a progress dialog would take the next key on a busy computer."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("totemviz.tui.widgets.dialogs.PROGRESS_DELAY_S", 3600.0)
+        yield
+
+
 IDLE_HORIZON_S = 0.002
 
 

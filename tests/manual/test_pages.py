@@ -27,7 +27,7 @@ DOCUMENTS = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / ".github/CONTRIBU
 FRONT_PAGES = [ROOT / "README.md", DOCS / "index.md", DOCS / "install.md"]
 """The pages on which every `totemviz` command in the running text is complete."""
 NEEDS_TERMINAL = "The interactive interface needs a terminal."
-LONG_COMMAND = re.compile("--runs|(dial |disk_load).*--headless")
+LONG_COMMAND = re.compile("checkup|--runs|(dial |disk_load).*--headless")
 
 
 def list_anchors(path: Path) -> set[str]:

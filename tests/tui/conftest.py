@@ -9,7 +9,6 @@ from textual.widgets import Input
 
 from totemviz.activities.lessons import loader
 from totemviz.tui import start_screen as start
-from totemviz.tui.widgets import dialogs
 from totemviz.tui.workspace import playback
 
 parse_lesson_once = cache(loader.parse_lesson)
@@ -26,9 +25,8 @@ def isolated_environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
 
 @pytest.fixture(autouse=True)
 def no_timing(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Stop the blinking cursor and the start screen's animation, and finish every job without a progress dialog."""
+    """Stop the blinking cursor and the start screen's animation, and give each key press the time that it needs."""
     monkeypatch.setattr(Input, "_toggle_cursor", lambda self: None)
-    monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 3600.0)
     monkeypatch.setattr(playback, "PRESS_BUDGET_S", 3600.0)
     monkeypatch.setattr(start, "FRAME_INTERVAL_S", 3600.0)
 
