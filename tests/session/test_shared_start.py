@@ -1,12 +1,14 @@
 """A trial that continues a shared start has the same events and outcome as one that begins at time 0."""
 
+import multiprocessing
+
 import pytest
 
 from totemviz.errors import SimulationLimitError
 from totemviz.jobs import run_job
 from totemviz.session.runs import shared_start
 from totemviz.session.runs.outcome import measure_outcome
-from totemviz.session.runs.trials import Trial, _find_start, run_trial, run_trial_job
+from totemviz.session.runs.trials import Trial, _find_start, run_trial, run_trial_job, run_trials
 
 pytestmark = pytest.mark.needs("linux")
 
@@ -62,6 +64,15 @@ def test_start_ends_in_time_and_has_the_seed_of_the_trial(scenario_text, repetit
     trial = Trial(scenario_text, repetition, read_run)
     assert run_trial(trial) == run_job(run_trial_job(trial))
     assert count_starts() == start_count
+
+
+def list_outcomes():
+    return list(run_trials([Trial(write_scenario(POWER_LOSS), number, measure_outcome) for number in range(2)]))
+
+
+def test_trials_also_run_in_a_worker_that_cannot_have_children():
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        assert pool.apply(list_outcomes) == list_outcomes()
 
 
 def test_run_that_is_too_long_is_reported():

@@ -18,14 +18,24 @@ _WATCHER_NAME = "parent watcher"
 """The name of a child's thread that only waits for a pipe, and therefore holds no lock during a fork."""
 
 
+def _can_have_children() -> bool:
+    """Return False in a browser, and in a daemon, such as a worker of the user's own `multiprocessing.Pool`."""
+    if sys.platform == "emscripten":
+        return False
+    import multiprocessing  # noqa: PLC0415 - not available in a browser
+
+    return not multiprocessing.current_process().daemon
+
+
 def can_fork() -> bool:
     """Return whether a pool's processes start as copies of this one, which is safe only without other threads."""
-    return sys.platform == "linux" and sum(thread.name != _WATCHER_NAME for thread in threading.enumerate()) == 1
+    is_only_thread = sum(thread.name != _WATCHER_NAME for thread in threading.enumerate()) == 1
+    return sys.platform == "linux" and is_only_thread and _can_have_children()
 
 
 def count_cpus() -> int:
-    """Return the number of CPUs that this process can use, which is 1 in a browser."""
-    return 1 if sys.platform == "emscripten" else os.process_cpu_count() or 1
+    """Return the number of CPUs that this process and its children can use."""
+    return (os.process_cpu_count() or 1) if _can_have_children() else 1
 
 
 @contextmanager
