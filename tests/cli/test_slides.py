@@ -55,7 +55,7 @@ def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     assert read_picture(html, 1, "light wide") != read_picture(html, 1, "dark wide")
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_a_scrolling_view_can_be_freed_while_later_slides_are_drawn():
     session = restore_session(*load_scenario(find_talk_path()))
     chapter = session.talk.chapters[0]

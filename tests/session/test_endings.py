@@ -113,6 +113,7 @@ NIGHTLY_LABELS = {
     "Edit corosync.conf on {node}",
     "Run corosync-cfgtool -R (reload) on {node}",
     "Set the delay on the link",
+    "Set packet loss on the link",
 }
 """The entries that only the nightly tier follows. In CI, stories run their faults. Don't add an entry that has none."""
 

@@ -80,7 +80,7 @@ def check_agreement(faults: tuple[str, ...], seed: int, filesystem: str) -> None
         assert fenced, "neither run may end before the hung disk has had its effect"
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @settings(max_examples=30, phases=PHASES)
 @given(faults=draw_faults(), seed=st.integers(1, 20), filesystem=st.sampled_from(["ext4", "zfs"]))
 @example(faults=("loss percent=8",), seed=2, filesystem="ext4")

@@ -173,7 +173,7 @@ async def test_a_lesson_keeps_its_explanation_and_names_what_escape_closes() -> 
         assert (user.simulator.page, type(user.app.screen)) == (Page.WHY, StartScreen)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 async def test_the_second_run_closes_before_what_was_opened_in_the_first_run() -> None:
     session = simulate(20, "pause node=3 process=pmxcfs duration=55s at=20s")
     async with drive(TotemvizApp(session), SIZE) as user:

@@ -139,6 +139,7 @@ def test_compressed_files_and_folders_are_read(user: BrowserUser, tmp_path: Path
     expect_answer_of_explain(user, folder)
 
 
+@pytest.mark.nightly
 def test_report_survives_a_capture_the_example_and_every_way_back(user: BrowserUser) -> None:
     page = user.page
     directory = find_recording("hung-disk").directory
@@ -181,6 +182,7 @@ def test_report_survives_a_capture_the_example_and_every_way_back(user: BrowserU
     assert "authkey" not in {each["name"] for each in stored}
 
 
+@pytest.mark.nightly
 def test_files_that_are_too_large_to_keep_are_reported_after_a_reload(user: BrowserUser) -> None:
     content = b"\x89PNG\r\n\x1a\n" + Random(0).randbytes(6_000_000)
     user.page.set_input_files("#drop input", {"name": "huge.png", "mimeType": "image/png", "buffer": content})

@@ -173,6 +173,7 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "only the tables scroll"
 
 
+@pytest.mark.nightly
 def test_saved_file_is_downloaded_under_its_name_from_any_directory(site: Path) -> None:
     with open_site(site, (1280, 800), uses_keyboard=True) as user:
         user.page.goto("#run")

@@ -95,6 +95,7 @@ def test_page_says_that_its_scripts_are_missing(user: BrowserUser, network: Netw
         page.wait_for_selector("#status:empty", state="attached")
 
 
+@pytest.mark.nightly
 def test_sandbox_waits_for_the_later_bundle_only_when_it_needs_it(user: BrowserUser, network: Network) -> None:
     page = user.page
     network.fail("later.bundle")
@@ -142,6 +143,7 @@ def test_recording_can_be_chosen_again(user: BrowserUser, network: Network) -> N
     page.wait_for_url("**/#recording=one-write")
 
 
+@pytest.mark.nightly
 def test_analyzer_reports_after_any_failed_download(user: BrowserUser, network: Network) -> None:
     page = user.page
     page.goto("analyze.html")

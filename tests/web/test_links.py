@@ -79,6 +79,33 @@ def has_left(user: BrowserUser, old_headline: str, old_position: object) -> bool
     return headline not in (old_headline, "") and position != old_position
 
 
+def expect_place(user: BrowserUser, address: str, headline: str, position: object) -> None:
+    def is_there() -> bool:  # A notice after the headline needn't return.
+        new_headline, new_position = read_position(user)
+        return bool(new_headline) and new_headline.strip().lower() in headline.lower() and new_position == position
+
+    wait_until(is_there, f"{address} didn't return to {headline}")
+    assert user.page.url.endswith(address)
+
+
+def test_reload_and_back_return_to_a_lesson_and_a_stall(user: BrowserUser) -> None:
+    page = user.page
+    page.goto("#stall")
+    wait_for_screen(user, "writes on C")
+    move(user, "x", "ArrowRight")
+    stall_place = read_position(user)
+
+    page.goto("#lesson=lost-packet")
+    wait_for_screen(user, find_lesson("lost-packet").steps[0].title)
+    move(user, "m", "ArrowRight")
+    lesson_place = read_position(user)
+    reload(user)
+    expect_place(user, "#lesson=lost-packet", *lesson_place)
+    page.go_back()
+    expect_place(user, "#stall", *stall_place)
+
+
+@pytest.mark.nightly
 def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_path: Path) -> None:
     """`test_bookmarks.py` compares the whole screen, in many more situations."""
     page = user.page
@@ -88,18 +115,10 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
         page.goto(link)
         wait_for_screen(user, text)
 
-    def expect_place(address: str, headline: str, position: object) -> None:
-        def is_there() -> bool:  # A notice after the headline needn't return.
-            new_headline, new_position = read_position(user)
-            return bool(new_headline) and new_headline.strip().lower() in headline.lower() and new_position == position
-
-        wait_until(is_there, f"{address} didn't return to {headline}")
-        assert page.url.endswith(address)
-
     def check_reload(address: str) -> None:
         visited.append((address, *read_position(user)))
         reload(user)
-        expect_place(*visited[-1])
+        expect_place(user, *visited[-1])
 
     open_link("#stall", "writes on C")
     move(user, "x", "ArrowRight")
@@ -169,18 +188,18 @@ def test_reload_and_back_return_to_every_kind_of_screen(user: BrowserUser, tmp_p
     visited.append(("#run", *read_position(user)))
     page.click(".site-links >> text=Manual")
     page.click(".site-links >> text=Simulator")
-    expect_place(*visited[-1])
+    expect_place(user, *visited[-1])
     page.go_back()
     page.go_back()
-    expect_place(*visited.pop())
+    expect_place(user, *visited.pop())
 
     page.go_back()
-    expect_place(*visited.pop())
+    expect_place(user, *visited.pop())
     page.go_back()
     page.wait_for_selector("#report #copy")
     for place in reversed(visited):
         page.go_back()
-        expect_place(*place)
+        expect_place(user, *place)
 
 
 def check_link_opens_a_new_sandbox_and_the_old_one_can_be_resumed(user: BrowserUser) -> None:
