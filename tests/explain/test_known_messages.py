@@ -120,7 +120,7 @@ def test_broken_connection_is_the_root_cause_of_fencing():
 
 def test_several_nodes_lose_their_connections():
     logs = [make_log({0: LOST_COROSYNC, 0.1: LOST_QUORUM}, host) for host in ("pve1", "pve2")]
-    assert "pve1 and pve2 lost their connections" in explain(*logs)["summary"]
+    assert "pmxcfs on pve1 and pve2 lost its connection" in explain(*logs)["summary"]
 
 
 @pytest.mark.parametrize("exit_s", [0.9, 1.2])

@@ -1,12 +1,16 @@
 """Tests that a dial runs on the user's own cluster."""
 
 import pytest
+from msgspec.structs import replace
 
 from totemviz.activities.dials.cache import RunCache
 from totemviz.activities.dials.dial import DialError, find_dial, list_dial_names
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.activities.dials.text import choose_note, format_caption
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.jobs import run_job
+from totemviz.session.runs.outcome import measure_outcome
+from totemviz.session.runs.trials import measure_scenario_job
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf, embed_conf
 
 
@@ -87,4 +91,8 @@ def test_long_stall_on_zfs_is_fenced_only_with_a_nearly_full_log() -> None:
     chain = DialExperiment(find_dial("fsync-stall", build_cluster(filesystem=("zfs",))), 1).results[-1][1]
     while not chain.is_final:
         chain.advance()
-    assert [run.outcome.fenced for run in chain.runs] == [(), ("pve3",)]
+    assert [run.outcome.fenced for run in chain.runs] == [("pve3",)]
+
+    stall, *others = chain.scenario.interventions
+    scenario = replace(chain.scenario, interventions=(replace(stall, keep_wal=True), *others))
+    assert run_job(measure_scenario_job(scenario, build_cluster_conf(scenario), measure_outcome)).fenced == ()

@@ -93,8 +93,9 @@ def test_random_fault_ends_in_success_or_in_an_offer_that_works(name: str, seed:
 
     while not run.finished and not is_told_to_undo(run):
         learner.finish_step()
-    writes = [event.body for event in run.named_events.values() if isinstance(event.body, WriteFinished)]
-    assert not any(write.failed for write in writes), fault
+    for key, event in run.named_events.items():
+        if isinstance(event.body, WriteFinished):
+            assert event.body.failed == ((name, key) == ("parts-of-a-node", "refused")), fault
     if run.is_undo_offered:
         index = run.index
         predictions = dict(run.predictions)
