@@ -38,6 +38,9 @@ MAX_RETRIES = 3
 IDLE_ACTION = WaitAction(Duration(20 * SECOND))
 """The delay of a slow learner. A task must still be solvable after this delay."""
 
+RANDOM_FAULT_WAIT_NS = 30 * SECOND
+"""The shortest wait for a task with a random fault, because another attempt can take much longer than the solution."""
+
 BROWSING_ACTIONS = (StepForwardAction(StepSize.HOP, times=40), StepBackAction(StepSize.HOP))
 """Actions that imitate a learner who steps forward and back before an intervention."""
 
@@ -150,6 +153,8 @@ def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
     # Limit the wait, because routine events could eventually complete the task by accident.
     solution_ns = run.session.cursor_time_ns - begin_ns
     timeout_ns = 2 * solution_ns + 1  # With a timeout of 0, the simulation wouldn't advance at all.
+    if any(isinstance(action, Intervention) and action.is_random for action in step.solution):
+        timeout_ns = max(timeout_ns, RANDOM_FAULT_WAIT_NS)
     for actions, description in _generate_alternatives(step.solution):
         if problem := _find_dead_end(copy_run(), actions, timeout_ns):
             yield f"{label}: If the learner {description}, {problem}"
