@@ -7,11 +7,12 @@ from tests.tiers import mark_all_but
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.challenges import Challenge, list_challenges
 from totemviz.activities.lessons.outage_variants import STARTUP_NS
-from totemviz.activities.lessons.repairs import Repair, measure_damage, simulate_repair_job
+from totemviz.activities.lessons.repairs import Damage, Repair, measure_damage, simulate_repair_job
 from totemviz.activities.lessons.runner import LessonRun
 from totemviz.jobs import run_job
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.sim.interventions import FailSwitch
+from totemviz.units import SECOND
 
 DIAGNOSE = find_lesson("diagnose")
 REPAIRABLE = {
@@ -36,6 +37,11 @@ def test_exactly_the_listed_repairs_help(name: str) -> None:
         damage[repair] = measure_damage(repaired, STARTUP_NS, end_ns)
     helping = tuple(repair for repair in Repair if damage[repair].is_less_than(original))
     assert lesson.variant is not None and helping == lesson.variant.prevented_by, (original, damage)
+
+
+def test_more_quorum_counts_only_if_no_guest_was_down() -> None:
+    assert not Damage(38 * SECOND, 44 * SECOND).is_less_than(Damage(38 * SECOND, 158 * SECOND))
+    assert Damage(0, 44 * SECOND).is_less_than(Damage(0, 158 * SECOND))
 
 
 def test_a_failed_switch_port_isolates_only_its_node() -> None:

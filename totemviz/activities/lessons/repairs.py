@@ -76,9 +76,9 @@ class Damage(NamedTuple):
     without_quorum_ns: int
 
     def is_less_than(self, other: Damage) -> bool:
-        """Return whether the downtime is clearly shorter, or is similar with under half the time without quorum."""
-        if abs(self.downtime_ns - other.downtime_ns) >= MIN_GAIN_NS:
-            return self.downtime_ns < other.downtime_ns
+        """Return whether the downtime is clearly shorter or, if no guest was down, the time without quorum."""
+        if self.downtime_ns or other.downtime_ns:
+            return self.downtime_ns + MIN_GAIN_NS <= other.downtime_ns
         return 2 * self.without_quorum_ns + MIN_GAIN_NS <= other.without_quorum_ns
 
 
