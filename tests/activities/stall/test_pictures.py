@@ -513,3 +513,13 @@ def test_tiny_picture_can_be_drawn_with_the_token_anywhere() -> None:
     for width, tenths in product(range(1, 30), range(10)):
         run.token_laps = tenths / 10
         assert draw_stall(run, width, 24, statuses=[[]], note="").width == width
+
+
+@pytest.mark.slow
+def test_recovery_has_its_exact_time_instead_of_that_of_a_tick() -> None:
+    user = CheckedRun(FileSystem.EXT4, has_ha=False)
+    user.press_after([0, 10 * TICKS_PER_S])
+    user.wait(10 * TICKS_PER_S)
+    article, _ = user.run.clusters
+    (removal,) = list_spans(article, State.REMOVED)
+    assert removal.end_ns <= article.recovered_ns < removal.end_ns + SECOND // 50  # pmxcfs synchronizes afterward.

@@ -116,6 +116,7 @@ class StallCluster:
 
     def run_until(self, time_ns: int) -> None:
         """Simulate until `time_ns`, and update the attributes."""
+        previous_ns = self.now_ns
         self._write_until(time_ns)
         previous = self.chain
         self.chain = read_disk_chain(self.simulation.cursor.state, VICTIM, WITNESS, time_ns)
@@ -127,7 +128,8 @@ class StallCluster:
         if self.chain.stage is not Stage.HEALTHY:
             self.recovered_ns = None
         elif previous.stage is not Stage.HEALTHY:
-            self.recovered_ns = time_ns
+            ends_ns = (span.end_ns or 0 for span in self.simulation.cursor.state.spans if not span.is_neutral)
+            self.recovered_ns = max(previous_ns, *ends_ns)  # The recovery happened between two updates.
         if self.chain.wal_pages < previous.wal_pages:
             self.checkpoint_ns = time_ns
 
