@@ -132,9 +132,11 @@ def simulate_demo(name: str) -> Timeline:
 
 def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
     """Return the sequence numbers that a ring still buffers, including those received in recovery."""
-    if machine.state is not RECOVERY:
+    if not machine.old_ring_saved:
         return {*machine.regular.slots}
-    recovered = (decode(slot.mcast.payload) for slot in machine.recovery.slots.values())
+    recovery_slots = machine.recovery.slots.values() if machine.state is RECOVERY else ()
+    recovered = (decode(slot.mcast.payload) for slot in recovery_slots)
     # A node that is already operational can send a message of the new ring, which lands in the old ring's queue.
+    # It stays there if the recovery fails.
     regular = {seq for seq, slot in machine.regular.slots.items() if slot.mcast.ring_id == machine.old_ring_id}
     return regular | {message.seq for message in recovered if message.ring_id == machine.old_ring_id}
