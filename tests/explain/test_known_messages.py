@@ -22,6 +22,8 @@ from totemviz.report.renderers import render_text
 SAMPLES = Path(__file__).with_name("known_messages")
 LOST_QUORUM = "pmxcfs[4]: [status] notice: node lost quorum"
 LOST_COROSYNC = "pmxcfs[4]: [quorum] crit: quorum_dispatch failed: CS_ERR_LIBRARY"
+HAS_QUORUM = "pmxcfs[4]: [status] notice: node has quorum"
+PRIMARY = "corosync[9]: [QUORUM] This node is within the primary component and will provide service."
 EXITED = "systemd[1]: corosync.service: Main process exited, "
 EXIT_WORDS = {
     4: "background",
@@ -128,6 +130,29 @@ def test_logged_exit_replaces_the_broken_connection(exit_s):
     lines = {1: LOST_COROSYNC, 1.1: LOST_QUORUM, exit_s: f"{EXITED}code=killed, status=9/KILL", 9: CRON}
     states = explain(make_log(dict(sorted(lines.items()))))["outcome"]["states_s"]
     assert "corosync_exited" in states and "corosync_lost" not in states
+
+
+@pytest.mark.parametrize("has_fractions", [True, False])
+@pytest.mark.parametrize(
+    "last_words",
+    [
+        "[MAIN  ] Node was shut down by a signal",
+        "[MAIN  ] Completed service synchronization, ready to provide service.",
+    ],
+    ids=["logged stop", "unlogged stop"],
+)
+def test_restart_within_a_second_loses_no_quorum_afterward(last_words, has_fractions):
+    corosync = make_log({1.1: f"corosync[8]: {last_words}", 1.5: START, 1.9: PRIMARY})
+    pmxcfs = make_log({1.11: LOST_COROSYNC, 1.12: LOST_QUORUM, 7: HAS_QUORUM})
+    fraction = re.compile(r"\.\d{3}(?=\+)")
+    logs = [corosync if has_fractions else fraction.sub("", corosync), fraction.sub("", pmxcfs)]
+    assert not find_roots(logs, State.NO_QUORUM) and not find_roots(logs, State.COROSYNC_LOST)
+
+
+@pytest.mark.parametrize(("reconnection", "loss_s"), [({0.3: HAS_QUORUM}, 0.5), ({}, 30)])
+def test_broken_connection_to_the_new_corosync_counts(reconnection, loss_s):
+    log = make_log({0: START, 0.2: PRIMARY, **reconnection, loss_s: LOST_COROSYNC, loss_s + 0.1: LOST_QUORUM, 50: CRON})
+    assert find_roots([log], State.NO_QUORUM) == {State.COROSYNC_LOST}
 
 
 # Codes

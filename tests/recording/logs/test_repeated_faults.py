@@ -77,6 +77,11 @@ RUNS = {
         ],
         115,
     ),
+    "corosync restarts within a second": (
+        3,
+        [*repeat("restart_service node=1 process=corosync", 18, 67), "restart_service node=3 process=pmxcfs at=23s"],
+        80,
+    ),
     "a node loses its last peer without forming a membership": (
         3,
         [*repeat("fail_switch duration=4s", 17, 40, 63, 86), *repeat("fail_switch node=2 duration=7s", 21, 49, 77)],
@@ -90,7 +95,12 @@ RUNS = {
 }
 """The number of nodes, the faults, and the duration of runs that have exposed a false report."""
 
-NIGHTLY_RUNS = {"long outages", "a flapping link", "corosync restarts during an outage"}
+NIGHTLY_RUNS = {
+    "long outages",
+    "a flapping link",
+    "corosync restarts during an outage",
+    "corosync restarts within a second",
+}
 
 FAULTS = (
     "fail_switch duration={duration_s}s",

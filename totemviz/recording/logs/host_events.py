@@ -85,6 +85,8 @@ class _HostReader:
         """The process ID of each program that has logged a line since the boot, and hasn't logged a stop."""
         self._stops: dict[str, LogLine] = {}
         """The log line that reported the stop, for each daemon that is down."""
+        self._corosync_started_ns: int | None = None
+        """When corosync last started, unless pmxcfs has reported quorum since then."""
         self._link_losses_ns: dict[Hashable, int] = {}
         """When each link that is down was last reported as down, by (peer, link)."""
         self._quorum_losses_ns: dict[Hashable, int] = {}
@@ -263,6 +265,8 @@ class _HostReader:
             self._events.append(event)
         self._pmxcfs_members = set()
         self._stops.pop(self._line.program, None)
+        if self._line.program == COROSYNC:
+            self._corosync_started_ns = self._line.time_ns
         self._add(ev.ProcessStarted(self._line.program, self._line.header.pid))
 
     def _on_daemon_stopped(self) -> None:
@@ -338,18 +342,31 @@ class _HostReader:
         if quorate:
             for program in _DAEMON_DOWN:
                 self._quorum_losses_ns.pop(program, None)
+            if self._line.program == PMXCFS:
+                self._corosync_started_ns = None
+        elif self._is_about_previous_corosync():
+            return
         else:
             self._note_loss(Part.QUORUM, self._quorum_losses_ns, self._line.program)
         self._add(QuorumChanged(quorate, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN_RING, ()))
 
     # pmxcfs
 
+    def _is_about_previous_corosync(self) -> bool:
+        """Return whether a loss that the current line reports is only pmxcfs's reaction to a restart of corosync.
+
+        Corosync can stop, start, and regain quorum within a second. If pmxcfs's lines have whole seconds, they can
+        then be sorted after all of that, although they say nothing about the new process.
+        """
+        started_ns = self._corosync_started_ns
+        return self._line.program == PMXCFS and started_ns is not None and self._line.time_ns - started_ns < SECOND
+
     def _on_corosync_lost(self) -> None:
         """Report that pmxcfs has lost its connection to corosync. It logs a line for each of its four connections."""
         first_line, *_ = select_lines(self._list_nearby_lines(-SECOND, 0), LogEvent.COROSYNC_LOST)
         # pmxcfs can notice a crash before systemd logs it.
         is_stop_logged = any(map(_reports_corosync_stop, self._list_nearby_lines(0, SECOND)))
-        if self._line is first_line and not is_stop_logged:
+        if self._line is first_line and not is_stop_logged and not self._is_about_previous_corosync():
             self._add(Status(Part.PMXCFS, State.COROSYNC_LOST))
 
     def _on_pmxcfs_mode(self) -> None:
