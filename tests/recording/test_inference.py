@@ -23,7 +23,7 @@ from totemviz.events.events import UNKNOWN, DatagramReceived, DatagramSent, Host
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.conf import parse
 from totemviz.protocols.totem import wire
-from totemviz.protocols.totem.config import Transport
+from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.protocols.totem.effects import (
     MessagesMulticast,
     RetransmitChecked,
@@ -389,6 +389,33 @@ def test_reaction_to_a_join_without_news_is_not_a_consensus_timeout(tmp_path: Pa
     capture.send(2, 1, [2, 3], Join(1, 0, 1, 8, (1, 2, 3), (2,)))
     _, entered = find_events(capture.load().timeline, StateEntered, node=1)[-1]
     assert entered.reason == GatherReason.MERGE_JOIN.value
+
+
+def capture_missed_arrival(path: Path) -> CaptureBuilder:
+    """Return a capture of node 2 with visits at 0 and 2000 ms. It lacks the token that began the second one."""
+    capture = CaptureBuilder(path)
+    capture.send(0, 1, [2], make_token(1, 10))
+    capture.send(1, 2, [3], make_token(2, 11))
+    capture.send(1999, 3, [2], HoldCancel(3, 0, RING))  # This identifies the third member.
+    capture.send(2000, 2, [3], make_token(2, 14))
+    return capture
+
+
+@pytest.mark.parametrize(("visit_ms", "reason"), [(0, UNKNOWN), (2000, GatherReason.TOKEN_LOST_OPERATIONAL)])
+def test_token_timeout_restarts_at_a_visit_whose_arrival_was_missed(tmp_path: Path, visit_ms: int, reason: int) -> None:
+    capture = capture_missed_arrival(tmp_path / "a")
+    capture.send(2744, 2, [3], make_token(2, 14))
+    capture.send(visit_ms + TotemConfig.derive(3, {}).token_ms, 2, [1, 3], Join(2, 0, 2, 8, (1, 2, 3), ()))
+    assert [body.reason for body in find_bodies(capture.load(), StateEntered, node=2)] == [reason]
+
+
+def test_copy_of_a_forwarded_token_is_a_duplicate_even_if_the_original_was_missed(tmp_path: Path) -> None:
+    capture = capture_missed_arrival(tmp_path / "a")
+    capture.send(2743, 1, [2], make_token(1, 13))
+    capture.send(2744, 2, [3], make_token(2, 14))
+    recording = capture.load()
+    assert [body.token_seq for body in find_bodies(recording, TokenReceived, node=2)] == [10]
+    assert find_bodies(recording, TokenIgnored, node=2) == [TokenIgnored(RING, 13, "duplicate")]
 
 
 def test_token_is_ignored_in_gather(tmp_path: Path) -> None:

@@ -49,7 +49,8 @@ class TokenVisits:
 
     Attributes:
         passed: The event in which the node last passed or resent the token, or None.
-        received_ns: The Unix time at which the node last accepted the token, or 0.
+        received_ns: The Unix time at which the node last accepted the token, or 0. If the capture missed the arrival,
+            this is the time at which the node forwarded that token.
     """
 
     def __init__(self, node: int, pending: PendingEventBuffer, hold_ns: int) -> None:
@@ -118,7 +119,9 @@ class TokenVisits:
             self._finish_visit(visit, token, event, target, can_hold=can_hold)
         elif token.token_seq == 0 and token.ring_id.rep == self._node:
             return False  # The representative creates the initial token instead of forwarding it.
-        else:  # The token's arrival wasn't captured.
+        else:  # The token's arrival wasn't captured, but it has restarted the node's token timeout.
+            self._received_seq = (token.token_seq - 1) & U32_MASK
+            self.received_ns = event.time_ns
             passing = totem.TokenPassed(*get_token_event_fields(token), UNKNOWN, target, held=False)
             self._add_passing(event, passing, cause=None)
         return True
