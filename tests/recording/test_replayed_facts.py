@@ -1,6 +1,7 @@
 """The replay of a simulation's packets has the same facts in the same order. One node's capture has no false facts."""
 
 from collections.abc import Iterable, Iterator
+from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
@@ -8,10 +9,11 @@ import pytest
 
 from tests.recording.wire_tap import WireTap, write_packets
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.events import WORLD, DatagramSent, Event
+from totemviz.events.events import WORLD, DatagramDropped, DatagramQueued, DatagramSent, Event
 from totemviz.events.status import State, Status
+from totemviz.events.timeline import Timeline
 from totemviz.protocols.totem import wire
-from totemviz.protocols.totem.effects import MembershipInstalled, RetransmitChecked
+from totemviz.protocols.totem.effects import MembershipInstalled, RetransmitChecked, TokenReceived
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
 from totemviz.sim.world import World
@@ -77,6 +79,27 @@ def list_facts(events: Iterable[Event], offset_ns: int = 0) -> list[tuple[int, F
     return [(time_ns, fact) for time_ns, fact in timed if time_ns > START_NS]
 
 
+def iter_discarded_token_facts(timeline: Timeline) -> Iterator[tuple[int, Fact]]:
+    """Yield the (simulated time, fact) of the loss and the resend of each token that waited at a node and was dropped.
+
+    knet discards the waiting packets if its links time out during a pause. The simulator's statuses omit this, because
+    they have already reported the token as stuck. As in a replay, a loss has the time at which the packet was sent.
+    """
+    queued = set()
+    first_copies: dict[tuple[object, ...], Event] = {}
+    for event in timeline:
+        match event.body:
+            case DatagramQueued(kind="orf_token", sent=sent):
+                queued.add(sent)
+            case DatagramDropped(sent=sent) if sent in queued:
+                token = wire.decode_token(timeline[sent].body.data)
+                first_copies.setdefault((event.node, token.ring_id, token.token_seq), timeline[sent])
+            case TokenReceived(ring_id=ring_id, token_seq=token_seq):
+                if lost := first_copies.pop((event.node, ring_id, token_seq), None):
+                    yield lost.time_ns, Fact(State.TOKEN_LOST, event.node, (lost.node,))
+                    yield event.time_ns, Fact(State.TOKEN_RESENT, lost.node, ())
+
+
 def replay(paths: list[Path], world: World) -> list[tuple[int, Fact]]:
     timeline = load_recording(paths, conf=world.conf).timeline
     return list_facts(timeline, timeline[0].body.epoch_ns - world.timeline[0].body.effective_epoch_ns)
@@ -121,7 +144,8 @@ def test_replay_has_the_facts_of_the_simulation(case: Case, tmp_path: Path) -> N
     world = World(*build_scenario(ClusterOptions(nodes=case.nodes, ha=False, fault=faults)))
     tap = WireTap(world)
     tap.run_until(case.end_s * SECOND)
-    truth = list_facts(world.timeline)
+    reported = list_facts(world.timeline)
+    truth = sorted([*iter_discarded_token_facts(world.timeline), *reported], key=itemgetter(0))
     epoch_ns = world.timeline[0].body.effective_epoch_ns
 
     export = tmp_path / "export.pcapng"
@@ -132,9 +156,22 @@ def test_replay_has_the_facts_of_the_simulation(case: Case, tmp_path: Path) -> N
         packets = [packet for packet in tap.packets if packet.seen_by == node and packet.time_ns > START_NS]
         captures.append(write_packets(tmp_path / f"pve{node}.pcapng", packets, epoch_ns))
 
-    for paths in ([export], captures):
-        assert select_visible(replay(paths, world), truth) == select_visible(truth, truth)
+    # In the capture of its receiver, a token that knet discards looks like one that is delivered.
+    for paths, expected in (([export], truth), (captures, reported)):
+        assert select_visible(replay(paths, world), truth) == select_visible(expected, truth)
     for paths in ([export], captures, *([path] for path in captures)):
         claims = replay(paths, world)
         assert [claim for claim in claims if not has_occurred(*claim, truth)] == [], paths
         assert case.shown_everywhere <= {fact.kind for _, fact in claims}, paths
+
+
+def test_token_that_knet_discards_after_a_pause_is_lost_and_resent(tmp_path: Path) -> None:
+    world = World(*build_scenario(ClusterOptions(ha=False, fault=("pause node=2 duration=2s at=8s",))))
+    world.run_until(11 * SECOND)
+    export = tmp_path / "export.pcapng"
+    write_capture(export, iter_packet_blocks(world.timeline, range(len(world.timeline))))
+    truth = list(iter_discarded_token_facts(world.timeline))
+    claims = [(time_ns, fact) for time_ns, fact in replay([export], world) if fact.kind in LOST_TOKEN]
+    expected = [Fact(State.TOKEN_LOST, 2, (1,)), Fact(State.TOKEN_RESENT, 1, ())]
+    assert [fact for _, fact in claims] == [fact for _, fact in truth] == expected
+    assert all(has_occurred(*claim, truth) for claim in claims)
