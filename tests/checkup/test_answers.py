@@ -12,8 +12,11 @@ from tests.tiers import mark_all_but
 from totemviz.api.checkups import CheckupResult
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.model.outcomes.outcome import format_time
+from totemviz.protocols.totem.config import Quirks
+from totemviz.session.checkup.checks import CheckStore
 from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.checkup.text import describe_result
+from totemviz.sim.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 
@@ -136,3 +139,9 @@ def test_both_nodes_of_a_pair_are_named_if_both_are_fenced():
     rows = {row.name: row for row in get_result("two").situations}
     assert rows["cable"].nodes == ("pve1", "pve2")
     assert rows["power-loss"].nodes == ("pve2",)
+
+
+def test_equal_clusters_share_their_checks():
+    store = CheckStore()
+    implicit, explicit = (Checkup(cluster, store=store) for cluster in (Scenario(), Scenario(quirks=Quirks())))
+    assert implicit.rows[0].checks[0] is explicit.rows[0].checks[0]

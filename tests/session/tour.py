@@ -22,7 +22,7 @@ from totemviz.sentinels import FOREVER_NS
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
-from totemviz.sim.interventions import Intervention
+from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.units import MS
 from totemviz.views.cluster.highlight import MARKER
 from totemviz.views.cluster.queries.trail import Crumb
@@ -107,14 +107,18 @@ def _check_change(stepper: Stepper, frame: Frame, step: Step) -> None:
         assert format_clock(state, first_ns) in sentence
 
 
-def check_order(frames: Sequence[Frame]) -> None:
-    """Check that no step repeats the previous headline, and that no step shows an action's effect before the action."""
+def check_order(frames: Sequence[Frame], *, repeats_a_write: bool = False) -> None:
+    """Check that no step repeats the previous headline, and that no step shows an action's effect before the action.
+
+    If the user has saved the same file twice on one node, each of the two writes has its own steps.
+    """
     for before, after in pairwise(frames):
         if before.step is None or after.step is None or before.step.kind in (StepKind.ACTION, StepKind.QUEUED):
             continue  # The user can repeat an action.
         # If the user sends a message from the token's holder, the cursor stays at the same stage.
         is_held = after.step.kind is StepKind.VISIT and before.moment.time_ns == after.moment.time_ns
-        assert is_held or before.headline[0] != after.headline[0], after.headline
+        is_other_write = repeats_a_write and before.step.kind is after.step.kind is StepKind.WRITE
+        assert is_held or is_other_write or before.headline[0] != after.headline[0], after.headline
         if after.step.kind is StepKind.ACTION:
             assert before.moment.event_id < after.step.spans[0].id, before.headline
 
@@ -153,7 +157,8 @@ class Tour:
             if self.forward() is not MoveResult.STEP:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
-        check_order(self.frames)
+        writes = [(each.node, each.path) for each in self.session.world.applied if isinstance(each, WriteFile)]
+        check_order(self.frames, repeats_a_write=len(set(writes)) < len(writes))
 
     def skip_to_outcome(self) -> None:
         """Simulate until the next experiment has ended, and show its outcome. This is much faster than stepping."""

@@ -142,7 +142,8 @@ class CheckStore:
             check = _create_check(situation, cast, cluster, conf)
             is_valid = not any(iter_scenario_errors(check.scenario, conf))
             if is_valid and not any(iter_inapplicable_interventions(check.scenario, conf)):
-                checks.append(self._checks.setdefault(dump_scenario(check.scenario), check))
+                # A scenario isn't hashable, and its TOML depends on whether a default value was set explicitly.
+                checks.append(self._checks.setdefault(repr(check.scenario), check))
         return Row(situation, tuple(checks))
 
 
