@@ -87,9 +87,13 @@ class Checker:
 
     def check_independence_of_the_future(self) -> None:
         past = Session(self.timeline.fork(self.position + 1))
+        # The network drops a packet in the act of sending it, so the picture of the send already shows the loss.
+        for event in self.timeline.iter_range(self.position + 1, len(self.timeline)):
+            if not isinstance(event.body, ev.DatagramDropped) or event.body.sent != self.position:
+                break
+            past.timeline.append(event.time_ns, event.node, event.cause, event.body)
         past.seek(self.position, self.context.now_ns)
         context = self.context
-        assert len(past.timeline) == self.position + 1
         without_future = RenderContext(
             past, context.now_ns, context.selected_node, latest_step=context.step, shows_inspector=True
         )
@@ -291,6 +295,7 @@ RECOVERY = [("lost message", 1, 0), ("message", 2, 100), ("power cut", 2, 500)]
     seed=st.integers(0, 1000),
 )
 @example(nodes=4, faults=[("isolation", 3, 0)], seed=1)
+@example(nodes=2, faults=[("duplicates", 0, 1), ("isolation", 0, 0)], seed=332)
 def test_random_runs(nodes, faults, seed):
     session = run(nodes, faults, seed)
     check_positions(session, session.timeline.position_at(at(2.9)), seed, count=24)
