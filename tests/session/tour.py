@@ -157,7 +157,8 @@ class Tour:
             if self.forward() is not MoveResult.STEP:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
-        writes = [(each.node, each.path) for each in self.session.world.applied if isinstance(each, WriteFile)]
+        applied = self.session.world.applied if isinstance(self.session, Simulation) else ()
+        writes = [(each.node, each.path) for each in applied if isinstance(each, WriteFile)]
         check_order(self.frames, repeats_a_write=len(set(writes)) < len(writes))
 
     def skip_to_outcome(self) -> None:
