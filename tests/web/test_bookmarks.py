@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.activities.puzzles.solutions import SOLUTIONS
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from totemviz.activities.catalog import find_level
 from totemviz.activities.lessons.phases import Phase
@@ -167,10 +168,12 @@ CASES = {  # How to open the screen, the keys before the reload, the address, an
     "talk": (open_talk, "pagedown pagedown", "#run", "pagedown"),
     "detour": (open_talk, "pagedown m right", "#run", "pagedown"),
 }
+NIGHTLY_CASES = {"stepped stall", "run of a dial of a stall", "detour"}
 
 
-@pytest.mark.parametrize(("start", "keys", "address", "next_keys"), CASES.values(), ids=CASES)
-async def test_screen_returns(start, keys, address, next_keys) -> None:
+@pytest.mark.parametrize("name", mark_all_but(CASES.keys() - NIGHTLY_CASES, CASES, pytest.mark.nightly))
+async def test_screen_returns(name) -> None:
+    start, keys, address, next_keys = CASES[name]
     await check_return(start, lambda tab: tab.press(*keys.split()), address, next_keys.split(), LOGS)
 
 

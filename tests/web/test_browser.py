@@ -228,6 +228,7 @@ def test_recording_on_the_home_page_is_hidden_only_while_the_simulator_loads(sit
         page.wait_for_selector("#recording svg")
 
 
+@pytest.mark.nightly
 def test_site_fits_a_small_phone(site: Path) -> None:
     with open_site(site, (390, 664), has_webgl=True) as user:
         user.page.goto(".")
