@@ -24,6 +24,7 @@ LOST_QUORUM = "pmxcfs[4]: [status] notice: node lost quorum"
 LOST_COROSYNC = "pmxcfs[4]: [quorum] crit: quorum_dispatch failed: CS_ERR_LIBRARY"
 HAS_QUORUM = "pmxcfs[4]: [status] notice: node has quorum"
 PRIMARY = "corosync[9]: [QUORUM] This node is within the primary component and will provide service."
+FRACTION = re.compile(r"\.\d{3}(?=\+)")
 EXITED = "systemd[1]: corosync.service: Main process exited, "
 EXIT_WORDS = {
     4: "background",
@@ -144,12 +145,19 @@ def test_logged_exit_replaces_the_broken_connection(exit_s):
 def test_restart_within_a_second_loses_no_quorum_afterward(last_words, has_fractions):
     corosync = make_log({1.1: f"corosync[8]: {last_words}", 1.5: START, 1.9: PRIMARY})
     pmxcfs = make_log({1.11: LOST_COROSYNC, 1.12: LOST_QUORUM, 7: HAS_QUORUM})
-    fraction = re.compile(r"\.\d{3}(?=\+)")
-    logs = [corosync if has_fractions else fraction.sub("", corosync), fraction.sub("", pmxcfs)]
+    logs = [corosync if has_fractions else FRACTION.sub("", corosync), FRACTION.sub("", pmxcfs)]
     assert not find_roots(logs, State.NO_QUORUM) and not find_roots(logs, State.COROSYNC_LOST)
 
 
-@pytest.mark.parametrize(("reconnection", "loss_s"), [({0.3: HAS_QUORUM}, 0.5), ({}, 30)])
+@pytest.mark.parametrize("has_fractions", [True, False])
+def test_restart_without_a_new_quorum_keeps_the_loss(has_fractions):
+    corosync = make_log({1.1: "corosync[8]: [MAIN  ] Node was shut down by a signal", 1.5: START})
+    pmxcfs = make_log({1.11: LOST_COROSYNC, 1.12: LOST_QUORUM, 41: HAS_QUORUM})
+    logs = [corosync if has_fractions else FRACTION.sub("", corosync), FRACTION.sub("", pmxcfs)]
+    assert explain(*logs)["outcome"]["states_s"]["awaiting_quorum"] == {"pve1": pytest.approx(40, abs=1)}
+
+
+@pytest.mark.parametrize(("reconnection", "loss_s"), [({0.3: HAS_QUORUM}, 0.5), ({}, 0.8), ({}, 30)])
 def test_broken_connection_to_the_new_corosync_counts(reconnection, loss_s):
     log = make_log({0: START, 0.2: PRIMARY, **reconnection, loss_s: LOST_COROSYNC, loss_s + 0.1: LOST_QUORUM, 50: CRON})
     assert find_roots([log], State.NO_QUORUM) == {State.COROSYNC_LOST}

@@ -87,6 +87,8 @@ class _HostReader:
         """The log line that reported the stop, for each daemon that is down."""
         self._corosync_started_ns: int | None = None
         """When corosync last started, unless pmxcfs has reported quorum since then."""
+        self._is_corosync_quorate = False
+        """Whether the current corosync process has logged that it has quorum."""
         self._link_losses_ns: dict[Hashable, int] = {}
         """When each link that is down was last reported as down, by (peer, link)."""
         self._quorum_losses_ns: dict[Hashable, int] = {}
@@ -267,6 +269,7 @@ class _HostReader:
         self._stops.pop(self._line.program, None)
         if self._line.program == COROSYNC:
             self._corosync_started_ns = self._line.time_ns
+            self._is_corosync_quorate = False
         self._add(ev.ProcessStarted(self._line.program, self._line.header.pid))
 
     def _on_daemon_stopped(self) -> None:
@@ -339,12 +342,14 @@ class _HostReader:
         self._add(StateEntered(OPERATIONAL, UNKNOWN, "", membership.ring_id, membership.members, ()))
 
     def _add_quorum(self, *, quorate: bool) -> None:
+        if self._line.program == COROSYNC:
+            self._is_corosync_quorate = quorate
         if quorate:
             for program in _DAEMON_DOWN:
                 self._quorum_losses_ns.pop(program, None)
             if self._line.program == PMXCFS:
                 self._corosync_started_ns = None
-        elif self._is_about_previous_corosync():
+        elif self._is_corosync_quorate and self._is_about_previous_corosync():
             return
         else:
             self._note_loss(Part.QUORUM, self._quorum_losses_ns, self._line.program)
@@ -358,8 +363,9 @@ class _HostReader:
         Corosync can stop, start, and regain quorum within a second. If pmxcfs's lines have whole seconds, they can
         then be sorted after all of that, although they say nothing about the new process.
         """
-        started_ns = self._corosync_started_ns
-        return self._line.program == PMXCFS and started_ns is not None and self._line.time_ns - started_ns < SECOND
+        line, started_ns = self._line, self._corosync_started_ns
+        is_just_started = started_ns is not None and line.time_ns - started_ns < SECOND
+        return line.program == PMXCFS and line.is_rounded and is_just_started
 
     def _on_corosync_lost(self) -> None:
         """Report that pmxcfs has lost its connection to corosync. It logs a line for each of its four connections."""

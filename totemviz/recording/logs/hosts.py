@@ -162,9 +162,9 @@ def _sort_by_time(lines: list[LogLine]) -> None:
     """
     precise_seconds = {line.time_ns // SECOND for line in lines if line.time_ns % SECOND}
     for line in lines:
-        is_rounded = line.time_ns % SECOND == 0 and ".0" not in line.header.stamp
+        line.is_rounded = line.time_ns % SECOND == 0 and ".0" not in line.header.stamp
         shares_second_with_precise_line = line.time_ns // SECOND in precise_seconds
-        if is_rounded and shares_second_with_precise_line and line.program != "kernel":
+        if line.is_rounded and shares_second_with_precise_line and line.program != "kernel":
             line.time_ns += SECOND - US  # Move the line to the last microsecond of that second.
     lines.sort(key=lambda line: line.time_ns)
 

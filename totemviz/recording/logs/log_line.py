@@ -28,6 +28,7 @@ class LogLine(msgspec.Struct, gc=False):
         separator_count: The number of shell prompts, code fences, and comments before the line in its file.
         is_unknown_error: Whether the line isn't in the catalog, but looks like an error.
         is_at_startup: Whether the host or one of its daemons had just started.
+        is_rounded: Whether the timestamp has only whole seconds, so that the order within its second is unknown.
         count: The number of similar lines that this line stands for.
         has_other_values: Whether some of those lines have different values from this one.
         event: The event that the line reports, or None. It follows from `message`.
@@ -46,6 +47,7 @@ class LogLine(msgspec.Struct, gc=False):
     separator_count: int = 0
     is_unknown_error: bool = False
     is_at_startup: bool = False
+    is_rounded: bool = False
     count: int = 1
     has_other_values: bool = False
     event: LogEvent | None = None
