@@ -5,6 +5,7 @@ import shlex
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from tests.checkup.clusters import JOB_A, PAIR, complete, get_checkup, get_row, make_cluster
 from tests.commands import run_totemviz
@@ -16,7 +17,8 @@ from totemviz.protocols.totem.config import Quirks
 from totemviz.session.checkup.checks import CheckStore
 from totemviz.session.checkup.checkup import Checkup
 from totemviz.session.checkup.text import describe_result
-from totemviz.sim.scenario import Scenario
+from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec
+from totemviz.units import MS, Duration
 
 pytestmark = pytest.mark.slow
 
@@ -145,3 +147,11 @@ def test_equal_clusters_share_their_checks():
     store = CheckStore()
     implicit, explicit = (Checkup(cluster, store=store) for cluster in (Scenario(), Scenario(quirks=Quirks())))
     assert implicit.rows[0].checks[0] is explicit.rows[0].checks[0]
+
+
+def test_large_cluster_with_an_explicit_stagger_has_its_own_checks():
+    store = CheckStore()
+    cluster = Scenario(cluster=ClusterSpec(nodes=12))
+    staggered = replace(cluster, start=StartSpec(stagger=Duration(4 * MS)))
+    unset, explicit = (Checkup(each, store=store) for each in (cluster, staggered))
+    assert unset.rows[0].checks[0] is not explicit.rows[0].checks[0]

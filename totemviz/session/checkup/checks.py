@@ -1,6 +1,6 @@
 """The runs of one situation on one cluster."""
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -132,7 +132,7 @@ class CheckStore:
     """Creates rows, and reuses their checks. A change that was tried for a row is then known for the next checkup."""
 
     def __init__(self) -> None:
-        self._checks: dict[str, Check] = {}
+        self._checks: dict[Hashable, Check] = {}
 
     def create_row(self, situation: Situation, cluster: Scenario) -> Row:
         """Return the row of a situation. It has no checks if the situation can't occur in the cluster."""
@@ -142,9 +142,16 @@ class CheckStore:
             check = _create_check(situation, cast, cluster, conf)
             is_valid = not any(iter_scenario_errors(check.scenario, conf))
             if is_valid and not any(iter_inapplicable_interventions(check.scenario, conf)):
-                # A scenario isn't hashable, and its TOML depends on whether a default value was set explicitly.
-                checks.append(self._checks.setdefault(repr(check.scenario), check))
+                checks.append(self._checks.setdefault(_identify(check.scenario, conf), check))
         return Row(situation, tuple(checks))
+
+
+def _identify(scenario: Scenario, conf: CorosyncConf) -> Hashable:
+    """Return a key that two scenarios share if they run alike.
+
+    A scenario isn't hashable, and its TOML differs if a default was set explicitly. That matters for only two fields.
+    """
+    return repr(scenario), scenario.has_stop_time, scenario.start.get_stagger_ns(len(conf.nodes))
 
 
 def _create_check(situation: Situation, cast: Mapping[str, NodeConf], cluster: Scenario, conf: CorosyncConf) -> Check:
