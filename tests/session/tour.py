@@ -22,7 +22,7 @@ from totemviz.sentinels import FOREVER_NS
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
-from totemviz.sim.interventions import Intervention, WriteFile
+from totemviz.sim.interventions import Intervention
 from totemviz.units import MS
 from totemviz.views.cluster.highlight import MARKER
 from totemviz.views.cluster.queries.trail import Crumb
@@ -38,6 +38,17 @@ MAX_UNDATED_NS = 500 * MS
 MAX_STEPS = 60
 
 
+class ShownWrite(NamedTuple):
+    """The write that a step is about."""
+
+    id: int
+    node: int
+    path: str
+
+    def is_repeated_by(self, other: ShownWrite | None) -> bool:
+        return other is not None and other.id != self.id and (other.node, other.path) == (self.node, self.path)
+
+
 class Frame(NamedTuple):
     """What the user sees. The pictures are plain text, so a difference in color doesn't count."""
 
@@ -47,6 +58,7 @@ class Frame(NamedTuple):
     highlighted: list[int]
     pictures: list[str]
     trail: Sequence[Crumb]
+    write: ShownWrite | None
 
 
 def shows_direct_cause(trail: Sequence[Crumb], picture: str) -> bool:
@@ -60,6 +72,14 @@ def _draw(scene: ClusterScene, size: tuple[int, int]) -> str:
     return "\n".join(map("".join, draw_scene(scene, *size)._characters))
 
 
+def _find_write(stepper: Stepper) -> ShownWrite | None:
+    if stepper.step is None or stepper.step.kind is not StepKind.WRITE:
+        return None
+    state = stepper.session.cursor.state
+    write = state.writes[state.write_step.write]
+    return ShownWrite(state.write_step.write, write.node, write.path)
+
+
 def look(stepper: Stepper) -> Frame:
     """Return what the user sees at the cursor, and check it against the state of the cluster."""
     session = stepper.session
@@ -67,7 +87,7 @@ def look(stepper: Stepper) -> Frame:
     scene = build_scene(RenderContext(session, session.cursor_time_ns, latest_step=step), stepper.layers)
     pictures = [_draw(scene, size) for size in VIEW_SIZES]
     highlighted = sorted(nodeid for nodeid, node in scene.nodes.items() if node.highlight)
-    frame = Frame(session.moment, step, stepper.headline, highlighted, pictures, scene.trail)
+    frame = Frame(session.moment, step, stepper.headline, highlighted, pictures, scene.trail, _find_write(stepper))
     assert frame.headline and not any(map(PLACEHOLDER.search, frame.headline)), frame.headline
     main = frame.headline[0].replace("(inferred), and", "and")  # A recording's outcome can have two inferred facts.
     assert main.count("(") <= 1 and not re.search(r"\([^)]*;", main), frame.headline
@@ -107,7 +127,7 @@ def _check_change(stepper: Stepper, frame: Frame, step: Step) -> None:
         assert format_clock(state, first_ns) in sentence
 
 
-def check_order(frames: Sequence[Frame], *, repeats_a_write: bool = False) -> None:
+def check_order(frames: Sequence[Frame]) -> None:
     """Check that no step repeats the previous headline, and that no step shows an action's effect before the action.
 
     If the user has saved the same file twice on one node, each of the two writes has its own steps.
@@ -117,8 +137,8 @@ def check_order(frames: Sequence[Frame], *, repeats_a_write: bool = False) -> No
             continue  # The user can repeat an action.
         # If the user sends a message from the token's holder, the cursor stays at the same stage.
         is_held = after.step.kind is StepKind.VISIT and before.moment.time_ns == after.moment.time_ns
-        is_other_write = repeats_a_write and before.step.kind is after.step.kind is StepKind.WRITE
-        assert is_held or is_other_write or before.headline[0] != after.headline[0], after.headline
+        is_saved_again = before.write is not None and before.write.is_repeated_by(after.write)
+        assert is_held or is_saved_again or before.headline[0] != after.headline[0], after.headline
         if after.step.kind is StepKind.ACTION:
             assert before.moment.event_id < after.step.spans[0].id, before.headline
 
@@ -157,9 +177,7 @@ class Tour:
             if self.forward() is not MoveResult.STEP:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
-        applied = self.session.world.applied if isinstance(self.session, Simulation) else ()
-        writes = [(each.node, each.path) for each in applied if isinstance(each, WriteFile)]
-        check_order(self.frames, repeats_a_write=len(set(writes)) < len(writes))
+        check_order(self.frames)
 
     def skip_to_outcome(self) -> None:
         """Simulate until the next experiment has ended, and show its outcome. This is much faster than stepping."""
