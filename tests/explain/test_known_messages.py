@@ -149,11 +149,11 @@ def test_restart_within_a_second_loses_no_quorum_afterward(last_words, has_fract
     assert not find_roots(logs, State.NO_QUORUM) and not find_roots(logs, State.COROSYNC_LOST)
 
 
-@pytest.mark.parametrize("has_fractions", [True, False])
-def test_restart_without_a_new_quorum_keeps_the_loss(has_fractions):
+@pytest.mark.parametrize("rounded_count", [0, 1, 2])
+def test_restart_without_a_new_quorum_keeps_the_loss(rounded_count):
     corosync = make_log({1.1: "corosync[8]: [MAIN  ] Node was shut down by a signal", 1.5: START})
     pmxcfs = make_log({1.11: LOST_COROSYNC, 1.12: LOST_QUORUM, 41: HAS_QUORUM})
-    logs = [corosync if has_fractions else FRACTION.sub("", corosync), FRACTION.sub("", pmxcfs)]
+    logs = [FRACTION.sub("", log) if index < rounded_count else log for index, log in enumerate([pmxcfs, corosync])]
     assert explain(*logs)["outcome"]["states_s"]["awaiting_quorum"] == {"pve1": pytest.approx(40, abs=1)}
 
 

@@ -29,6 +29,7 @@ from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_process_node
 from totemviz.recording.logs.resets import find_unlogged_resets
 from totemviz.recording.logs.stalls import find_hangs, find_stalls, find_unlogged_timeouts, reports_hang
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import NO_TIME
 from totemviz.units import MS, SECOND
 
 _SAME_BOOT_NS = 10 * SECOND
@@ -267,16 +268,22 @@ class _HostReader:
             self._events.append(event)
         self._pmxcfs_members = set()
         self._stops.pop(self._line.program, None)
-        if self._line.program == COROSYNC:
-            self._corosync_started_ns = self._line.time_ns
-            self._is_corosync_quorate = False
         self._add(ev.ProcessStarted(self._line.program, self._line.header.pid))
+        if self._line.program == COROSYNC:
+            self._on_corosync_started()
 
     def _on_daemon_stopped(self) -> None:
         self._stops[self._line.program] = self._line
         self._pids.pop(self._line.program, None)
 
     # Corosync
+
+    def _on_corosync_started(self) -> None:
+        self._corosync_started_ns = self._line.time_ns
+        self._is_corosync_quorate = False
+        # A new corosync logs nothing about quorum until it has it, and pmxcfs doesn't repeat its own line.
+        if self._quorum_losses_ns.get(PMXCFS, NO_TIME) >= self._booted_ns:
+            self._add_quorum_state(quorate=False)
 
     def _on_pause_ended(self) -> None:
         """Report a pause. The logged duration can overstate the pause by up to a third of the token timeout."""
@@ -353,6 +360,9 @@ class _HostReader:
             return
         else:
             self._note_loss(Part.QUORUM, self._quorum_losses_ns, self._line.program)
+        self._add_quorum_state(quorate=quorate)
+
+    def _add_quorum_state(self, *, quorate: bool) -> None:
         self._add(QuorumChanged(quorate, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN_RING, ()))
 
     # pmxcfs
