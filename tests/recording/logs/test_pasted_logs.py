@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.explain.reading import CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
+from tests.explain.reading import CASES, CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
 from tests.recording.logs import pasting
 from tests.recording.logs.pasted_reports import (
     PASTED,
@@ -70,6 +70,14 @@ def test_incident_survives_or_the_damage_is_named(path, change, width, seed, is_
 
 
 # Wrapped lines
+
+
+def test_mail_with_nearly_full_lines_keeps_two_node_ids_apart():
+    path = CASES / "log-six-short-outages.txt"
+    lines = pasting.wrap_like_a_mail(read_clean_lines(path), 110)
+    assert "3" in lines  # This is the end of "Members joined: 2 3".
+    report = explain_lines(lines)
+    assert (get_incident(report), list_damage(report)) == (get_incident(explain_clean_log(path)), [])
 
 
 def test_terminal_wrapping_is_undone():

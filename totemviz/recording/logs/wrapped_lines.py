@@ -130,7 +130,9 @@ def _identify_wrapper(pieces: list[str], width: int) -> _Wrapper | None:
     """
     if len(pieces) == 1 or len(pieces[0]) > width:
         return None
-    if might_be_terminal_rows([width, len(pieces[0])]):
+    # A terminal's row can end this early only in a run of spaces, which pads a header but hardly occurs in a sentence.
+    ends_early_in_sentence = len(pieces[0]) < width - 1 and " " in split_line(pieces[0]).text
+    if might_be_terminal_rows([width, len(pieces[0])]) and not ends_early_in_sentence:
         has_kept_space = pieces[1].startswith(" ") and not pieces[1].startswith("  ")
         return _Wrapper.TERMINAL if has_kept_space and len(pieces[0]) == width else None
     is_continued = read_join(join_pieces(pieces, None)).rating > read_join(pieces[0]).rating
