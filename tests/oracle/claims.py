@@ -5,12 +5,13 @@ The checks read what a user reads, so they don't depend on how the views determi
 
 import re
 from collections.abc import Iterator
-from itertools import permutations
+from itertools import dropwhile, permutations
 from typing import NamedTuple
 
 from tests.oracle.frames import Frame
 from totemviz.events.events import WatchdogChanged
 from totemviz.model.steps.step import StepKind
+from totemviz.sim.interventions import FlapLink
 from totemviz.sim.world import World
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.timeline.lanes import MAX_COLUMN_SHIFT
@@ -21,6 +22,7 @@ from totemviz.views.timeline.tile_row import choose_tile_tone
 
 TIMELINE_WIDTH = 160
 TOO_LATE = "too late"
+NO_EFFECT = "has no immediate effect"
 
 _NAME = r"\b[A-Z](?:–[A-Z])?\b"
 _NAMES = rf"(?:(?:[Aa]ll )?\d+ nodes|{_NAME}(?:(?:, | and | ){_NAME})*)"
@@ -66,7 +68,7 @@ def check_no_false_recovery(frame: Frame) -> Iterator[str]:
 
     headline = " ".join(frame.headline)
     trail = frame.scene.trail
-    if frame.headline and is_about_recovery(frame.headline[0]):
+    if frame.headline and is_about_recovery(frame.headline[0]) and NO_EFFECT not in headline:
         if TOO_LATE not in headline:
             yield f"the headline claims a recovery: {headline}"
         if not any(re.search("watchdogs? expire", crumb.text) for crumb in trail):
@@ -94,9 +96,11 @@ def _check_timeline_recoveries(frame: Frame, doomed: set[int]) -> Iterator[str]:
         first_column = timeline.axis.to_column(expiry_ns) + MAX_COLUMN_SHIFT
         columns = range(first_column, timeline.axis.to_column(frame.context.now_ns) + 1)
         for row in _iter_rows(timeline):
-            if columns and nodeid in _read_nodes(frame, row.names):
-                was_healthy, *later = (_is_green(timeline, column, row.y) for column in columns)
-                has_bar = timeline.canvas.get_cell(timeline.left + columns[0], row.y)[1] is not Tone.BOX
+            # The mark of a brief event, such as a resent message, hides the state that the lane was in.
+            shown = list(dropwhile(lambda column, row=row: row.text[column] == "▏", columns))
+            if shown and nodeid in _read_nodes(frame, row.names):
+                was_healthy, *later = (_is_green(timeline, column, row.y) for column in shown)
+                has_bar = timeline.canvas.get_cell(timeline.left + shown[0], row.y)[1] is not Tone.BOX
                 if has_bar and not was_healthy and any(later):
                     yield f"a lane turns green: {row.names} {row.title}"
 
@@ -116,12 +120,12 @@ def _find_expiry_ns(world: World, nodeid: int) -> int:
 def check_groups(frame: Frame) -> Iterator[str]:
     """Nodes are named as one side of a partition only if they can reach each other.
 
-    A frame also describes the past, so it is checked only if all links were cut at the same time.
+    A frame also describes the past, so it is checked only if all links were cut at the same time, and only once.
     """
     world = frame.world
     cuts = {pair: link for pair, link in world.network.links.items() if link.cut and world.hosts.keys() >= set(pair)}
     cut_times_ns = {world.timeline[link.cut_cause].time_ns for link in cuts.values()}
-    if len(cut_times_ns) != 1:
+    if len(cut_times_ns) != 1 or any(isinstance(action, FlapLink) for action in world.applied):
         return
     trail = [text for crumb in frame.scene.trail for text in (crumb.text, crumb.other_root)]
     labels = [label.longest for node in frame.scene.nodes.values() for label in (node.highlight, node.status)]
