@@ -1,11 +1,12 @@
 """Invariants of forming a ring: agreement, the commit token, a common start, and clean lists."""
 
+from collections import Counter
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.events.events import DatagramSent, Event
-from totemviz.protocols.totem.effects import ConfigurationChange, RingId, StateEntered
+from totemviz.protocols.totem.effects import ConfigurationChange, RingId, StateEntered, TokenReceived
 from totemviz.protocols.totem.wire import CommitToken, WireError, decode
 from totemviz.sim.host.join_storm import MAX_COMMIT_DELAY_NS
 
@@ -84,26 +85,45 @@ class CompleteCommitToken(Invariant):
 
 
 class Lockstep(Invariant):
-    """Invariant 29: no regular message is sent until all members are OPERATIONAL.
+    """Invariant 29: no regular message is sent until all members are OPERATIONAL, and none lacks a recovery message.
 
     Real corosync violates this after a failed recovery, because it keeps that recovery's counters.
     """
 
     number = 29
     name = "lockstep install"
-    description = "No ordinary message of a ring is sent before every member of it is OPERATIONAL."
+    description = "A ring is installed after its recovery, and by every member before an ordinary message is sent."
     known_failure = "recovery_counters_survive"
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._operational: dict[RingId, set[int]] = {}
+        self._tokens: dict[int, TokenReceived] = {}
+        self._recovery_counts: Counter[int] = Counter()
+        """How often each node has entered RECOVERY since it was last OPERATIONAL."""
 
     def get_handlers(self) -> Mapping[type, Handler]:
-        return {StateEntered: self._on_state_entered, DatagramSent: self._on_datagram_sent}
+        return {
+            StateEntered: self._on_state_entered,
+            TokenReceived: self._on_token_received,
+            DatagramSent: self._on_datagram_sent,
+        }
+
+    def _on_token_received(self, event: Event, body: TokenReceived) -> None:
+        self._tokens[event.node] = body
 
     def _on_state_entered(self, event: Event, body: StateEntered) -> None:
-        if body.state == "OPERATIONAL":
+        if body.state == "RECOVERY":
+            self._recovery_counts[event.node] += 1
+        elif body.state == "OPERATIONAL":
             self._operational.setdefault(body.ring_id, set()).add(event.node)
+            had_failed = self._recovery_counts.pop(event.node, 0) > 1
+            token = self._tokens.get(event.node)
+            # The token can already count the ordinary messages of a node that has installed the ring too early.
+            is_first = self._operational[body.ring_id] == {event.node}
+            if is_first and token is not None and token.ring_id == body.ring_id and token.my_aru != token.seq:
+                reason = f"installs ring {body.ring_id} with {token.my_aru} of its {token.seq} recovery messages"
+                self.fail(event, reason, known=had_failed)
 
     def _on_datagram_sent(self, event: Event, body: DatagramSent) -> None:
         packet = self.facts.packets.get(event.id)
