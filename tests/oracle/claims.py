@@ -125,7 +125,8 @@ def check_groups(frame: Frame) -> Iterator[str]:
     world = frame.world
     cuts = {pair: link for pair, link in world.network.links.items() if link.cut and world.hosts.keys() >= set(pair)}
     cut_times_ns = {world.timeline[link.cut_cause].time_ns for link in cuts.values()}
-    if len(cut_times_ns) != 1 or any(isinstance(action, FlapLink) for action in world.applied):
+    flaps = (action for action in world.applied if isinstance(action, FlapLink))
+    if len(cut_times_ns) != 1 or any(world.now_ns >= flap.at + flap.downtime for flap in flaps):
         return
     trail = [text for crumb in frame.scene.trail for text in (crumb.text, crumb.other_root)]
     labels = [label.longest for node in frame.scene.nodes.values() for label in (node.highlight, node.status)]
