@@ -76,7 +76,7 @@ class Damage(NamedTuple):
     without_quorum_ns: int
 
     def is_less_than(self, other: Damage) -> bool:
-        """Return whether the downtime is clearly shorter or, if no guest was down, the time without quorum."""
+        """Return whether the downtime is clearly shorter. If no guest was down, compare the time without quorum."""
         if self.downtime_ns or other.downtime_ns:
             return self.downtime_ns + MIN_GAIN_NS <= other.downtime_ns
         return 2 * self.without_quorum_ns + MIN_GAIN_NS <= other.without_quorum_ns

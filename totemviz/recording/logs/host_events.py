@@ -281,7 +281,7 @@ class _HostReader:
     def _on_corosync_started(self) -> None:
         self._corosync_started_ns = self._line.time_ns
         self._is_corosync_quorate = False
-        # A new corosync logs nothing about quorum until it has it, and pmxcfs doesn't repeat its own line.
+        # Both daemons log only changes of quorum (`quorum_api_set_quorum`, `cfs_set_quorate`), so the loss continues.
         if self._quorum_losses_ns.get(PMXCFS, NO_TIME) >= self._booted_ns:
             self._add_quorum_state(quorate=False)
 
