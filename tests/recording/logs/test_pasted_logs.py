@@ -80,6 +80,17 @@ def test_mail_with_nearly_full_lines_keeps_two_node_ids_apart():
     assert (get_incident(report), list_damage(report)) == (get_incident(explain_clean_log(path)), [])
 
 
+def test_terminal_that_breaks_at_two_spaces_isnt_taken_for_a_mail():
+    ids = " ".join(map(str, range(10, 22)))
+    joined = f"Sep 09 03:00:10 pve1 corosync[8]: [TOTEM ] A new membership (1.a) was formed. Members joined: {ids}"
+    started = "Sep 09 03:00:30 pve1 pve-ha-crm[1234]: service 'vm:100': state changed from 'recovery' to 'started'  "
+    width = len(started)
+    assert joined[width - 1 : width + 1] == "12"
+    rows = [joined[:width], joined[width:], started.rstrip(), "(node = pve2)"]
+    clean, wrapped = (explain_lines(lines)["outcome"] for lines in ([joined, f"{started}(node = pve2)"], rows))
+    assert wrapped["letters"] == clean["letters"]
+
+
 def test_terminal_wrapping_is_undone():
     assert explain_files("wrapped80.log") == explain_files("full.log")
 

@@ -130,13 +130,20 @@ def _identify_wrapper(pieces: list[str], width: int) -> _Wrapper | None:
     """
     if len(pieces) == 1 or len(pieces[0]) > width:
         return None
-    # A terminal's row can end this early only in a run of spaces, which pads a header but hardly occurs in a sentence.
-    ends_early_in_sentence = len(pieces[0]) < width - 1 and " " in split_line(pieces[0]).text
-    if might_be_terminal_rows([width, len(pieces[0])]) and not ends_early_in_sentence:
+    if len(pieces[0]) < width - 1 and _is_broken_at_one_space(pieces):
+        return _Wrapper.MAIL  # A terminal's row would have had room for the start of the next word.
+    if might_be_terminal_rows([width, len(pieces[0])]):
         has_kept_space = pieces[1].startswith(" ") and not pieces[1].startswith("  ")
         return _Wrapper.TERMINAL if has_kept_space and len(pieces[0]) == width else None
     is_continued = read_join(join_pieces(pieces, None)).rating > read_join(pieces[0]).rating
     return _Wrapper.MAIL if is_continued else None
+
+
+def _is_broken_at_one_space(pieces: list[str]) -> bool:
+    """Return whether the catalog has exactly one space between the two words around a line's first break."""
+    message = read_join(join_pieces(pieces, None)).message
+    words = f"{pieces[0].split()[-1]} {pieces[1].split()[0]}"
+    return message is not None and any(words in pattern for pattern in message.patterns)
 
 
 def list_nearby_lines(window: LineWindow) -> list[str]:
