@@ -109,7 +109,6 @@ CHECKERS: Mapping[int, type[Invariant]] = {invariant.number: invariant for invar
 
 _FREED_EARLY = "token_copy_frees_messages"
 _MAY_FOLLOW_FROM_FREEING = frozenset({6, 9, 34})
-_NEVER_ORDERED = 8
 _RING_CONFUSING_QUIRKS = frozenset({"recovery_counters_survive", "ring_id_not_synced"})
 
 
@@ -174,7 +173,7 @@ def filter_unexpected(violations: Sequence[Violation]) -> list[Violation]:
 
     A message that was freed too early can be missing in a recovery (6, 9, 34). After a regular message in RECOVERY, or
     after a ring ID is reused following a power failure, the messages of two rings can be confused. All later violations
-    are then ignored, as is a message that is never ordered (8), whose violation has the time of its submission.
+    are then ignored.
     """
     first_mixed = min(
         (violation.event_id for violation in violations if violation.quirk in _RING_CONFUSING_QUIRKS), default=None
@@ -185,5 +184,5 @@ def filter_unexpected(violations: Sequence[Violation]) -> list[Violation]:
         for violation in violations
         if not violation.quirk
         and not (freed and violation.invariant in _MAY_FOLLOW_FROM_FREEING)
-        and (first_mixed is None or (violation.event_id < first_mixed and violation.invariant != _NEVER_ORDERED))
+        and (first_mixed is None or violation.event_id < first_mixed)
     ]

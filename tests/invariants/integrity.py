@@ -235,4 +235,4 @@ class SelfDelivery(Invariant):
                 continue
             for number, event in queued.items():
                 if event.time_ns < end_ns - self.facts.settle_ns:
-                    self.fail(event, f"message {number} was submitted here and never got a place in the order")
+                    self.fail(last, f"message {number} from event {event.id} never got a place in the order", nodeid)

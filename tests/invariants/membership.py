@@ -85,14 +85,15 @@ class CompleteCommitToken(Invariant):
 
 
 class Lockstep(Invariant):
-    """Invariant 29: no regular message is sent until all members are OPERATIONAL, and none lacks a recovery message.
+    """Invariant 29: all members finish recovery and become OPERATIONAL before any regular message is sent.
 
-    Real corosync violates this after a failed recovery, because it keeps that recovery's counters.
+    A member finishes recovery only when it has every recovery message. Real corosync violates this invariant after a
+    failed recovery, because it keeps that recovery's counters.
     """
 
     number = 29
     name = "lockstep install"
-    description = "A ring is installed after its recovery, and by every member before an ordinary message is sent."
+    description = "Every member completes recovery and installs the ring before regular messages are sent."
     known_failure = "recovery_counters_survive"
 
     def __init__(self, facts: Facts) -> None:

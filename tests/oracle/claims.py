@@ -120,7 +120,7 @@ def _find_expiry_ns(world: World, nodeid: int) -> int:
 def check_groups(frame: Frame) -> Iterator[str]:
     """Nodes are named as one side of a partition only if they can reach each other.
 
-    A frame also describes the past, so it is checked only if all links were cut at the same time, and only once.
+    A frame also describes the past, so it is checked only if all links were cut at the same time and none has flapped.
     """
     world = frame.world
     cuts = {pair: link for pair, link in world.network.links.items() if link.cut and world.hosts.keys() >= set(pair)}

@@ -613,7 +613,7 @@ def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
         user.page.wait_for_selector("body.running")  # Until then, the terminal has text but is hidden.
         user.wait_for_text("writes on C")
         if is_phone:
-            user.wait_for_footer(" dial ")  # The picture is centered, so it moves until the terminal has its size.
+            user.wait_for_footer(" dial ")  # The picture is centered, so it moves until resizing finishes.
             user.tap_terminal_text("(ext4)")
             user.wait_for_text("(ZFS)")
             user.page.tap("#toolbar >> text=Stall/release")

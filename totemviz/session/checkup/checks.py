@@ -147,7 +147,7 @@ class CheckStore:
 
 
 def _identify(scenario: Scenario, conf: CorosyncConf) -> Hashable:
-    """Return a key that two scenarios share if they run alike.
+    """Return a key that two scenarios share if they behave identically.
 
     A scenario isn't hashable, and its TOML differs if a default was set explicitly. That matters for only two fields.
     """
