@@ -120,7 +120,8 @@ def _find_expiry_ns(world: World, nodeid: int) -> int:
 def check_groups(frame: Frame) -> Iterator[str]:
     """Nodes are named as one side of a partition only if they can reach each other.
 
-    A frame also describes the past, so it is checked only if all links were cut at the same time and none has flapped.
+    A frame also describes the past, so it is checked only if all links were cut at the same time, and no flapping
+    link has recovered yet.
     """
     world = frame.world
     cuts = {pair: link for pair, link in world.network.links.items() if link.cut and world.hosts.keys() >= set(pair)}

@@ -91,6 +91,13 @@ def test_terminal_that_breaks_at_two_spaces_isnt_taken_for_a_mail():
     assert wrapped["letters"] == clean["letters"]
 
 
+def test_terminal_rows_with_collapsed_spaces_arent_taken_for_a_mail():
+    path = CASES / "log-warning-on-planned-shutdown.txt"
+    rows = [line[start : start + 101] for line in read_clean_lines(path) for start in range(0, len(line), 101)]
+    report = explain_lines([" ".join(row.split()) for row in rows])
+    assert get_incident(report) == get_incident(explain_clean_log(path))
+
+
 def test_terminal_wrapping_is_undone():
     assert explain_files("wrapped80.log") == explain_files("full.log")
 
