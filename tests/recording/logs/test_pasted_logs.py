@@ -80,7 +80,7 @@ def test_mail_with_nearly_full_lines_keeps_two_node_ids_apart():
     assert (get_incident(report), list_damage(report)) == (get_incident(explain_clean_log(path)), [])
 
 
-def test_terminal_that_breaks_at_two_spaces_isnt_taken_for_a_mail():
+def test_terminal_that_breaks_at_two_spaces_isnt_mistaken_for_email():
     ids = " ".join(map(str, range(10, 22)))
     joined = f"Sep 09 03:00:10 pve1 corosync[8]: [TOTEM ] A new membership (1.a) was formed. Members joined: {ids}"
     started = "Sep 09 03:00:30 pve1 pve-ha-crm[1234]: service 'vm:100': state changed from 'recovery' to 'started'  "
@@ -91,7 +91,7 @@ def test_terminal_that_breaks_at_two_spaces_isnt_taken_for_a_mail():
     assert wrapped["letters"] == clean["letters"]
 
 
-def test_terminal_rows_with_collapsed_spaces_arent_taken_for_a_mail():
+def test_terminal_rows_with_collapsed_spaces_arent_mistaken_for_email():
     path = CASES / "log-warning-on-planned-shutdown.txt"
     rows = [line[start : start + 101] for line in read_clean_lines(path) for start in range(0, len(line), 101)]
     report = explain_lines([" ".join(row.split()) for row in rows])

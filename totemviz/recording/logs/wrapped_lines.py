@@ -130,8 +130,8 @@ def _identify_wrapper(pieces: list[str], width: int) -> _Wrapper | None:
     """
     if len(pieces) == 1 or len(pieces[0]) > width:
         return None
-    has_original_length = "  " in pieces[0]  # Otherwise, a web page might have collapsed its runs of spaces.
-    if has_original_length and len(pieces[0]) < width - 1 and _is_broken_at_one_space(pieces):
+    has_double_space = "  " in pieces[0]  # Otherwise, a web page might have collapsed its runs of spaces.
+    if has_double_space and len(pieces[0]) < width - 1 and _is_broken_at_one_space(pieces):
         return _Wrapper.MAIL  # A terminal's row would have had room for the start of the next word.
     if might_be_terminal_rows([width, len(pieces[0])]):
         has_kept_space = pieces[1].startswith(" ") and not pieces[1].startswith("  ")
